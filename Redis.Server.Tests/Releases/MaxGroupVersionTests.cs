@@ -180,34 +180,6 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
         AssertVersion(limit);
     }
 
-    /// <summary>Node 1 has raised the version already, so it serves on like a leader of an earlier release.</summary>
-    [Test]
-    public void AFollower_StopsAndNamesTheStep_IfItsLeaderServesAtAnOlderVersion()
-    {
-        Cluster.ComparesStatesAtEnd = false;
-        Cluster[2].MayFailOnDisk = true;
-        Cluster[2].Restart();
-        Cluster.Converge();
-        Cluster[2].Server.Context.Version = GroupVersion.OldestPeer - 1;
-
-        Cluster.RunUntil(() => !Cluster[2].IsUp);
-
-        Assert.That(Cluster[2].StorageFailure?.Message, Does.Contain("The group is at version 13")
-            .And.Contain("release 0.15.0, set raft.max-group-version to 0"));
-    }
-
-    [Test]
-    public void ANodeThatHasJustJoined_LeavesAgain_IfItsLeaderServesAtAnOlderVersion()
-    {
-        Cluster.Converge();
-        Cluster[2].Server.Context.Version = GroupVersion.OldestPeer - 1;
-
-        Cluster.RunUntil(() => Cluster[2].IsRemoved);
-
-        Assert.That(Cluster[2].Warnings, Has.Some.Contains("leaves the group that it has joined. The group is at"));
-        Assert.That((Cluster[1].Voters, Cluster[1].Call("INCR n")), Is.EqualTo((2, "1")));
-    }
-
     /// <summary>All nodes have opened older data, and the followers have replayed it before their leader.</summary>
     [Test]
     public void Followers_WaitForALeaderThatIsStillReplayingOlderData()

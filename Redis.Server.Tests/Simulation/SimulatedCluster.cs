@@ -38,16 +38,9 @@ internal sealed class SimulatedCluster : SimulatedWorld
         set
         {
             field = value;
-            MinVersion = Math.Min(MinVersion, value);
             _nodes.FindAll(node => node.IsUp).ForEach(node => node.ApplyVersionLimit());
         }
     }
-
-    /// <summary>
-    /// The lowest group version at which the nodes take writes. A lower <see cref="VersionLimit"/> lowers it, which no
-    /// operator can do.
-    /// </summary>
-    public int MinVersion { get; set; } = Redis.Server.Engine.Formats.GroupVersion.OldestPeer;
 
     /// <summary>Whether disposing compares the nodes' states. A test that makes them differ clears it.</summary>
     public bool ComparesStatesAtEnd { get; set; } = true;

@@ -153,9 +153,6 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
             _options.Sharding.LargeValueBytes = Cluster.Settings.LargeValueBytes;
             _options.Heap = _options.Heap with { Bytes = Memory };
             _options.Raft.RecentChangeBits = Cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;
-            if (Cluster.MinVersion < GroupVersion.OldestPeer)
-                ApplyVersionLimit();
-
             Store.Attach(_options);
             long receivedSnapshots = ReceivedSnapshots;
             _server = new Node(_options, new NodeLogger(Cluster, this, process), sink: null);
@@ -195,20 +192,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     public void Dispose() => Crash();
 
     /// <summary>Sets the cluster's limit at once, also while the node is paused.</summary>
-    public void ApplyVersionLimit() => ApplyVersionLimit(_options!);
-
-    /// <summary>Sets the cluster's limit in the options of this node, or of a tool on its machine.</summary>
-    public void ApplyVersionLimit(ServerOptions options)
-    {
-        IntegerOption limit = (IntegerOption)options.Table.Find("raft.max-group-version")!;
-        options.Raft.MinGroupVersion = Cluster.MinVersion;
-
-        // The option refuses a limit below OldestPeer. As its default, such a limit also stays out of CONFIG REWRITE.
-        bool isTooLow = VersionLimit is > 0 and < GroupVersion.OldestPeer;
-        limit.SetDefault(isTooLow ? VersionLimit : 0);
-        if (!isTooLow)
-            limit.Set([$"{VersionLimit}"]);
-    }
+    public void ApplyVersionLimit() => _options!.Table.Find("raft.max-group-version")!.Set([$"{VersionLimit}"]);
 
     /// <summary>Reports a command's bug as the engine does. Any other internal error fails the simulation.</summary>
     public void InjectInternalError(string command) =>
@@ -349,7 +333,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
         string line = $"--bind {Host} --protected-mode no --raft.addr {Address} "
             + $"--raft.id {(Id <= Cluster.Settings.Nodes ? Id : 0)} "
             + (founders.Any() ? $"--raft.bootstrap {string.Join(',', founders)} " : "")
-            + (VersionLimit >= GroupVersion.OldestPeer ? $"--raft.max-group-version {VersionLimit} " : "")
+            + (VersionLimit > 0 ? $"--raft.max-group-version {VersionLimit} " : "")
             + $"--raft.election-timeout {election} "
             + $"--raft.request-timeout {election / 5} --raft.periodic-interval {election / 10} "
             + $"{Cluster.Settings.Options} {Cluster.Options} {Options}";

@@ -54,9 +54,6 @@ internal sealed class SimulatedRecovery
     private IsolatedNode Create(ServerOptions options)
     {
         options.Heap = options.Heap with { Bytes = _survivor.Memory };
-        if (_cluster.MinVersion < Redis.Server.Engine.Formats.GroupVersion.OldestPeer)
-            _survivor.ApplyVersionLimit(options); // no argument can give such a limit
-
         return _latest = new IsolatedNode(options);
     }
 

@@ -22,7 +22,6 @@ internal sealed class EndlessScriptTests : FreshSimulation
     [TestCase(GroupVersion.WholeRequests, "", true)]
     [TestCase(GroupVersion.WholeRequests, "--script-max-memory 100mb", true)]
     [TestCase(GroupVersion.WholeRequests, "--script-max-instructions 1000000000", false)]
-    [TestCase(GroupVersion.WholeRequests - 1, "", false)]
     public void OnlyTheDefaultLimit_SparesAScriptThatHasWritten(int version, string options, bool isSpared)
     {
         Cluster = SimulatedCluster.Start(new ClusterSettings { VersionLimit = version, Options = options });
@@ -33,6 +32,15 @@ internal sealed class EndlessScriptTests : FreshSimulation
         Cluster.Converge();
         Assert.That(Cluster[3].Call("MGET from to"), Is.EqualTo(isSpared ? "[-1, 1]" : "[-1, nil]"));
         AssertAlike();
+    }
+
+    [Test]
+    public void TheDefaultLimit_SparesNoScript_InAnOlderLog()
+    {
+        Cluster.ApplyAsOf(GroupVersion.WholeRequests - 1);
+
+        Assert.That(Cluster[1].Call(Transfer), Does.Contain(Stopped));
+        Assert.That(Cluster[1].Call("MGET from to"), Is.EqualTo("[-1, nil]"));
     }
 
     [Test]

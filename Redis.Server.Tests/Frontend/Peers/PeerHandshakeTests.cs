@@ -53,16 +53,14 @@ internal sealed class PeerHandshakeTests
     {
         const int version = GroupVersion.OldestPeer;
         PeerIdentity identity = new(new string('c', 32), PeerHandshake.OtherGroup, "127.0.0.1:1", Login: null,
-            TimeSpan.FromSeconds(20), version + 1);
+            TimeSpan.FromSeconds(20), GroupVersion.Newest);
         ScriptedTransport older = new($"+OK {version}\r\n");
         Assert.That(await PeerHandshake.DialAsync(older, identity, 0, PeerPurpose.Relay), Is.EqualTo(version));
 
         using Simulation.SimulatedCluster cluster = Simulation.SimulatedCluster.Start();
-        cluster[1].Server.Context.Version = version + 1;
         string start = $"RAFT.PEER {version} {cluster[1].Server.Host.Self.ClusterId}";
         Assert.That(cluster[1].Call($"{start} 0 0 10.0.1.1:6379 PROXY"), Is.EqualTo($"OK {version}"));
         Assert.That(cluster[1].Call($"{start} 2 1 10.0.0.2:6379"), Does.Contain("not spoken here"));
-        cluster[1].Server.Context.Version = GroupVersion.Newest;
     }
 
     [TestCase("2 1 10.0.0.2:6379")]

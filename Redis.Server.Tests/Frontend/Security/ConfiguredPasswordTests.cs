@@ -20,21 +20,20 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
 
     public void Dispose() => _directory.Dispose();
 
-    [TestCase("-flushall", false, true)]
-    [TestCase("-flushall", true, true)]
-    [TestCase("NOPASS", true, true)]
-    [TestCase("NOPASS", true, false, GroupVersion.EditedUsers - 1)]
-    public void ALaterRequirePass_IsDemanded_OrWarnedOf(
-        string rule, bool rewrites, bool isDemanded, int version = GroupVersion.Newest)
+    [TestCase("-flushall", false)]
+    [TestCase("-flushall", true)]
+    [TestCase("NOPASS", true)]
+    [TestCase("NOPASS", true, GroupVersion.OldestPeer)]
+    public void ALaterRequirePass_IsDemanded(string rule, bool rewrites, int version = GroupVersion.Newest)
     {
         Start(1, "", version: version);
         Administer($"ACL SETUSER default {rule}", rewrites ? "CONFIG REWRITE" : "SET k v");
         Restart("--requirepass secret");
         Administer("ACL SETUSER default -flushdb");
 
-        Assert.That(Cluster[1].Call("PING"), Does.StartWith(isDemanded ? "-NOAUTH" : "PONG"));
-        Assert.That(PasswordWarning, isDemanded ? Is.Empty : Does.Contain("ACL SETUSER default resetpass"));
-        Assert.That(Cluster[1].Warnings, Has.Exactly(isDemanded ? 0 : 1).Contains("requirepass"));
+        Assert.That(Cluster[1].Call("PING"), Does.StartWith("-NOAUTH"));
+        Assert.That(PasswordWarning, Is.Empty);
+        Assert.That(Cluster[1].Warnings, Has.None.Contains("requirepass"));
         Assert.That(Cluster[1].Connect().Pipeline("AUTH default secret", "FLUSHDB")[1], Does.StartWith("-NOPERM"));
     }
 

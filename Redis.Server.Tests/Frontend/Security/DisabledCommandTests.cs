@@ -44,7 +44,7 @@ internal sealed class DisabledCommandTests : FreshSimulation
     [Test]
     public void ARetry_AtANodeThatDisablesNothing_GetsTheStoredReply()
     {
-        Start(GroupVersion.DisabledCommands);
+        Start(GroupVersion.OldestPeer);
         const string Count = "RAFT.ONCE t EVAL \"return redis.call('incr', 'n')\" 0";
 
         Assert.That((Cluster[2].Call(Count), Cluster[3].Call(Count)), Is.EqualTo(("1", "1")));

@@ -347,13 +347,14 @@ internal sealed class EditedUserTests : FreshSimulation, IDisposable
     }
 
     [Test]
-    public void AHeldGroup_RecordsNoLines_AndItsRaiseRevertsNothing()
+    public void AnEdit_WinsInAHeldGroup_AndTheRaiseRevertsNothing()
     {
-        Start(1, LineOf("app", "old"), version: GroupVersion.EditedUsers - 1);
+        Start(1, LineOf("app", "old"), version: GroupVersion.OldestPeer);
         Administer("ACL SETUSER app resetpass >set");
         RestartAll(LineOf("app", "new"));
-        Assert.That(BackUp().AsSpan().IndexOf("raft-users-lines"u8), Is.Negative);
+        Assert.That(Accepted("app"), Is.EqualTo("new"));
 
+        Administer("ACL SETUSER app resetpass >set");
         Cluster.VersionLimit = GroupVersion.Newest;
         Cluster.RunFor(3000);
         Assert.That(Accepted("app"), Is.EqualTo("set"));

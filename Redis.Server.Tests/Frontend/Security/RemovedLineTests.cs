@@ -5,23 +5,23 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Frontend.Security;
 
-/// <summary>In a group that is held at an earlier version, an edit that revokes nothing is reported.</summary>
-internal sealed class RemovedLineTests : FreshSimulation
+/// <summary>An edit that only some members have made revokes nothing, and is reported.</summary>
+[TestFixture(GroupVersion.OldestPeer)]
+[TestFixture(GroupVersion.Newest)]
+internal sealed class RemovedLineTests(int version) : FreshSimulation
 {
     private const string Line = "--user app on >old ~* +@all";
 
     [Test]
-    public void AStoredUser_WhoseLineIsRemoved_IsReported_UntilItIsDeletedOrConfirmed(
-        [Values("-flushall", ">new")] string change,
-        [Values("DELUSER app", "SETUSER app resetpass >newer")] string cure)
+    public void AStoredUser_WhoseLineIsRemoved_IsReported_UntilItIsDeleted([Values("-flushall", ">new")] string change)
     {
         Start(Line);
         Cluster[1].Call($"ACL SETUSER app {change}");
         Restart("");
 
-        Assert.That(Warning(), Does.Contain("ACL DELUSER app"));
-        Assert.That(Cluster[1].Warnings, Has.Some.Contains("ACL DELUSER app"));
-        Cluster[1].Call($"ACL {cure}");
+        Assert.That(Warning(), Does.Contain("'app'"));
+        Assert.That(Cluster[1].Warnings, Has.Some.Contains("'app'"));
+        Cluster[1].Call("ACL DELUSER app");
         Cluster.RunFor(2000);
         Assert.That(Warning(), Is.Empty);
     }
@@ -36,20 +36,11 @@ internal sealed class RemovedLineTests : FreshSimulation
         Assert.That(Warning(), Is.Empty);
     }
 
-    [Test]
-    public void ANewRequirePass_ThatAStoredPasswordOverrides_IsReportedAtTheStart()
-    {
-        Start("--requirepass old");
-        Cluster[1].Connect().Pipeline("AUTH old", "ACL SETUSER default >other");
-        Restart("--requirepass new");
-
-        Assert.That(Cluster[1].Warnings, Has.Some.Contains("requirepass has no effect"));
-    }
-
     private void Start(string options)
     {
-        Cluster = new SimulatedCluster(new ClusterSettings { Nodes = 1, VersionLimit = GroupVersion.EditedUsers - 1 });
+        Cluster = new SimulatedCluster(new ClusterSettings { Nodes = 2, VersionLimit = version });
         Cluster[1].Options = options;
+        Cluster[2].Options = options;
         Cluster.Form();
     }
 

@@ -43,16 +43,23 @@ internal sealed class RenamedCommandInScriptTests : FreshSimulation
     }
 
     [Test]
-    public void TheOriginalName_WorksInAHeldGroup_AndThenOnlyWithTheOption()
+    public void TheOriginalName_WorksInAnOlderLog()
     {
-        Start(GroupVersion.RenamedCommands - 1, "INCR", "secret", "DECR", "");
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Options = "--rename-command INCR secret" });
+        Cluster.ApplyAsOf(GroupVersion.RenamedCommands - 1);
+
+        Assert.That(Cluster[1].Call(Script("incr")), Is.EqualTo("1"));
+        Assert.That(Cluster[1].Call(Script("secret")), Does.Contain(Unknown));
+    }
+
+    [Test]
+    public void TheOriginalName_WorksOnlyWithTheOption()
+    {
+        Start(GroupVersion.Newest, "INCR", "secret", "DECR", "");
         string[] Replies() => [.. ((string[])["incr", "secret", "decr"])
             .Select(name => Cluster[2].Call(Script(name)).Contains(Unknown) ? "unknown" : "called")];
-        Assert.That(Replies(), Is.EqualTo(["called", "unknown", "unknown"]));
 
         Cluster[2].Configure("script-original-names", "yes");
-        Cluster.VersionLimit = GroupVersion.Newest;
-        Cluster.RunFor(3000);
         Assert.That(Replies(), Is.EqualTo(["called", "called", "unknown"]));
 
         Cluster[2].Configure("script-original-names", "no");
@@ -61,12 +68,12 @@ internal sealed class RenamedCommandInScriptTests : FreshSimulation
         // A replay gives each entry the names that it had.
         Cluster[3].Restart();
         AssertAlike();
-        Assert.That(Cluster[3].Call("GET k"), Is.EqualTo("4"));
+        Assert.That(Cluster[3].Call("GET k"), Is.EqualTo("3"));
     }
 
     [Test]
     public void ARetry_AtANodeThatRenamesNothing_GetsTheStoredReply(
-        [Values(GroupVersion.RenamedCommands - 1, GroupVersion.RenamedCommands)] int version)
+        [Values(GroupVersion.OldestPeer, GroupVersion.Newest)] int version)
     {
         Start(version, "FLUSHALL", "secret");
         string count = $"RAFT.ONCE t {Script("incr")}";

@@ -15,9 +15,6 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     private const string Admin = "--user admin on >admin ~* &* +@all";
     private const string Nodes = "--raft.cluster-user nodes --raft.cluster-password nodes";
 
-    // From the next version on, a user goes with its line.
-    private const int BeforeEdits = GroupVersion.EditedUsers - 1;
-
     private static readonly string[] Candidates = ["old", "new", "other", "any"];
 
     private readonly TemporaryDirectory _directory = new();
@@ -32,22 +29,24 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     [TestCase("new - -", ExpectedResult = "old")]
     [TestCase("new other", ExpectedResult = "")]
     [LongInGate(DefaultCases = 3)]
-    public string WithoutItsLine_AUserHasThePasswords_ThatAllMembersDemandedLast(string edited)
+    public string InAHeldGroup_AUserWithoutItsLine_HasThePasswordsThatAllMembersDemandedLast(string edited)
     {
-        Start(edited.Split(' ').Length, LineOf("app", "old"), version: BeforeEdits);
-        Administer("ACL SETUSER app +set");
+        Start(edited.Split(' ').Length, LineOf("default", "old"), version: GroupVersion.OldestPeer);
+        Administer("ACL SETUSER default -flushall");
         foreach ((SimulatedNode node, string password) in Cluster.Nodes.Zip(edited.Split(' ')))
-            Restart(node, password == "-" ? "" : LineOf("app", password));
+            Restart(node, password == "-" ? "" : LineOf("default", password));
 
-        Assert.That(Accepted("app"), Is.EqualTo(edited.Replace("-", "old", StringComparison.Ordinal).Split(' ')));
+        Assert.That(Accepted("default"), Is.EqualTo(edited.Replace("-", "old", StringComparison.Ordinal).Split(' ')));
         RestartAll("");
-        return Accepted("app").Distinct().Single();
+        return Accepted("default").Distinct().Single();
     }
 
     [Test]
-    public void AReplacedPassword_IsRefusedByANewNode_UntilTheFilesHaveItAgain([Values("app", "default")] string user)
+    public void AReplacedPassword_IsRefusedByANewNode_UntilTheFilesHaveItAgain(
+        [Values(GroupVersion.OldestPeer, GroupVersion.Newest)] int version)
     {
-        Start(1, LineOf(user, "old"), version: user == "app" ? BeforeEdits : GroupVersion.Newest);
+        const string user = "default";
+        Start(1, LineOf(user, "old"), version: version);
         Administer($"ACL SETUSER {user} -flushall");
         RestartAll(LineOf(user, "new"));
         Cluster[1].Compact();
@@ -55,8 +54,7 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
         added.ConfigFile = _directory["added.conf"];
         Restart(added, "");
         Assert.That(Accepted(user), Is.All.EqualTo("new"));
-        Assert.That(Warnings().First(), Is.Empty);
-        Assert.That(Warnings().Last(), user == "app" ? Does.Contain("has no line") : Is.Empty);
+        Assert.That(Warnings(), Is.All.Empty);
 
         RestartAll(LineOf(user, "old"));
         RestartAll("");
@@ -257,9 +255,10 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     }
 
     [Test]
-    public void EachGroup_RetiresAPassword_OnceItsOwnMembersHave()
+    public void EachGroup_RetiresAPassword_OnceItsOwnMembersHave(
+        [Values(GroupVersion.OldestPeer, GroupVersion.Newest)] int version)
     {
-        ClusterSettings settings = new() { Nodes = 1, Options = Admin, VersionLimit = BeforeEdits };
+        ClusterSettings settings = new() { Nodes = 1, Options = Admin, VersionLimit = version };
         using SimulatedShards shards = new(settings, "0:9999", "10000:16383");
         shards.LinkAll();
         void Reconfigure(int group, string options)
@@ -278,7 +277,7 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
         Assert.That(Seen(), Is.EqualTo(["new", "old"]));
 
         Reconfigure(1, $"--{LineOf("app", "new")}");
-        Reconfigure(0, "");
+        Assert.That(Seen(), Is.All.EqualTo("new"));
         Reconfigure(1, "");
         Assert.That(Seen(), Is.All.EqualTo("new"));
     }

@@ -125,8 +125,7 @@ internal sealed class FailoverTests : FollowingSimulation
     [Test]
     public void AGroupAtTheFormerVersion_StoresNothingNew()
     {
-        Cluster = SimulatedCluster.Start(
-            new ClusterSettings { Options = Options, VersionLimit = GroupVersion.Promotions - 1 });
+        Cluster.ApplyAsOf(GroupVersion.Promotions - 1);
         SimulatedSource source = Follow();
         Cluster[1].Compact();
         Assert.That(ByteText.Decode(Cluster[1].ReadSnapshot()), Does.Not.Contain("raft-source-exact"));
@@ -156,11 +155,9 @@ internal sealed class FailoverTests : FollowingSimulation
     [Test]
     public void ACopyFromBeforeTheUpgrade_IsPromoted_ButNotKnownToBeExact()
     {
-        Cluster = SimulatedCluster.Start(
-            new ClusterSettings { Options = Options, VersionLimit = GroupVersion.Promotions - 1 });
+        Cluster.ApplyAsOf(GroupVersion.Promotions - 1);
         SimulatedSource source = Follow();
-        Cluster.VersionLimit = GroupVersion.Newest;
-        Cluster.RunUntil(() => Cluster[1].Server.Context.Version == GroupVersion.Newest);
+        Cluster.ApplyAsOf(GroupVersion.Newest);
 
         Assert.That(FirstReply(Cluster[1], source.Id, source.Offset, "FAILOVER"), Does.StartWith(FullResync));
         Assert.That(Cluster[1].Call("SET k v"), Is.EqualTo("OK"));

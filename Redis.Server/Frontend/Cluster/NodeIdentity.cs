@@ -33,7 +33,7 @@ internal sealed class NodeIdentity(ServerOptions options, Func<ReplicaFiles?> fi
     public int GroupVersion => version();
 
     /// <summary>Whether the group has a version at which this node proposes entries.</summary>
-    public bool IsVersionRaised => GroupVersion >= options.Raft.MinGroupVersion;
+    public bool IsVersionRaised => GroupVersion >= Engine.Formats.GroupVersion.OldestPeer;
 
     /// <summary>The identity and credentials for a peer handshake.</summary>
     public PeerIdentity ForPeers() => new(

@@ -125,12 +125,6 @@ internal sealed class RaftSection(OptionTable table)
     /// <summary>The highest group version that this node proposes; null if there is no limit.</summary>
     public int? MaxGroupVersion => _maxGroupVersion.Value == 0 ? null : (int)_maxGroupVersion.Value;
 
-    /// <summary>
-    /// The lowest group version at which this node takes writes. Only the simulator lowers it, so that it has a version
-    /// to hold and to raise even if this release adds none.
-    /// </summary>
-    public int MinGroupVersion { get; set; } = GroupVersion.OldestPeer;
-
     private readonly IntegerOption _responseTimeout = table.Add(Milliseconds(
         "raft.response-timeout", 1000, "How long another node may take to answer before the connection is replaced."));
 
