@@ -19,7 +19,7 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
         Cluster.Leader.Restart();
         AssertVersion(Previous);
 
-        Assert.That(Cluster.Leader.Call($"CONFIG SET {Option} 0"), Is.EqualTo("OK"));
+        SetLimit(0, 1, 2, 3);
 
         AssertVersion(GroupVersion.Newest);
     }
@@ -48,6 +48,7 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
         Cluster.RunUntil(() => Cluster[2].Server.Host.GroupVersion == GroupVersion.Newest);
         Cluster[3].Crash();
         Assert.That(Cluster[2].Call("SET later v"), Is.EqualTo("OK"));
+        Cluster.Converge();
         Cluster[1].Compact();
         Cluster[2].Restart();
         Cluster[3].Start();
@@ -78,15 +79,31 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
     }
 
     [Test]
-    public void ANodeWithoutTheLimit_RaisesTheVersion_OnlyOnceItLeads()
+    public void AnElection_RaisesNoVersion_ThatOneMemberHolds()
     {
         Form(Previous);
-        Cluster[2].Call($"CONFIG SET {Option} 0");
-        AssertVersion(Previous);
-
+        SetLimit(0, 2, 3);
         Assert.That(Cluster[1].Call("RAFT.TRANSFER_LEADER 2"), Is.EqualTo("OK"));
+        AssertVersion(Previous);
+        Assert.That(Cluster[1].Call("INFO raft"), Does.Contain("raft_upgrade_warning:node 1 holds").IgnoreCase);
+        Assert.That(Cluster[2].Call("INFO raft"), Does.Not.Contain("raft_upgrade_warning"));
+
+        SetLimit(0, 1);
 
         AssertVersion(GroupVersion.Newest);
+    }
+
+    [Test]
+    public void AMemberThatIsDown_HoldsTheVersion_BecauseItMayReturnWithALimit()
+    {
+        Form(Previous);
+        SetLimit(0, 3);
+        Cluster[3].Crash();
+        SetLimit(0, 1, 2);
+        Cluster.RunFor(5000);
+        Cluster[3].Start();
+
+        AssertVersion(Previous);
     }
 
     [Test]
@@ -97,7 +114,7 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
             node.FillDisk(190_000); // too little even for a client's entries that add no data
 
         Cluster.RunFor(1500);
-        Assert.That(Cluster.Leader.Call($"CONFIG SET {Option} 0"), Is.EqualTo("OK"));
+        SetLimit(0, 1, 2, 3);
 
         AssertVersion(GroupVersion.Newest);
     }
@@ -106,7 +123,7 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
     [LongInGate]
     public void TwoCallersThatFindAnUpgradeDue_ProposeItOnce()
     {
-        Form(Previous);
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1, VersionLimit = Previous });
         long before = SettledIndex();
         RaftHost host = Cluster[1].Server.Host;
         Cluster[1].Post(() =>
@@ -148,7 +165,7 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
         Form(Previous);
         AssertVersion(Previous);
 
-        Assert.That(Cluster[1].Call($"CONFIG SET {Option} {GroupVersion.Newest + 1}"), Is.EqualTo("OK"));
+        SetLimit(GroupVersion.Newest + 1, 1, 2, 3);
 
         AssertVersion(GroupVersion.Newest);
     }
@@ -214,6 +231,10 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
         Cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = version, Options = options };
         Cluster.Form();
     }
+
+    private void SetLimit(int limit, params int[] nodes) =>
+        Assert.That(Array.ConvertAll(nodes, id => Cluster[id].Call($"CONFIG SET {Option} {limit}")),
+            Is.All.EqualTo("OK"));
 
     private void AssertVersion(int expected)
     {

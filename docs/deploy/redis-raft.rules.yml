@@ -325,12 +325,12 @@ groups:
           runbook: "docs/troubleshooting.md#a-node-limps"
 
       - alert: RedisRaftUpgradeDeferred
-        expr: max by (job) (raft_upgrade_deferred) > 0
+        expr: raft_upgrade_deferred > 0
         for: 1h
         labels:
           severity: info
         annotations:
-          summary: "All members of {{ $labels.job }} could run a higher group version"
+          summary: "{{ $labels.instance }} holds its group at a version, although all members could run a higher one"
           action: "Once you no longer need a rollback, set raft.max-group-version to 0 on all nodes."
           runbook: "docs/upgrades.md#keep-a-rollback-possible"
 

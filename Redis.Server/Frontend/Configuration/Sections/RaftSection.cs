@@ -113,8 +113,8 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly IntegerOption _maxGroupVersion = table.Add(new IntegerOption(
         "raft.max-group-version", 0, 0, int.MaxValue, "", OptionFlags.NotInRedis | OptionFlags.OmittedIfDefault,
-        "While this node leads, the group version does not rise above this, so that an upgrade can be rolled back. "
-            + $"Set it on all nodes, to {GroupVersion.OldestPeer} or more. 0: no limit.")
+        "While this node is a member, the group version does not rise above this, so that an upgrade can be "
+            + $"rolled back. {GroupVersion.OldestPeer} or more; 0: no limit.")
     {
         Check = static limit => limit is 0 or >= GroupVersion.OldestPeer ? null
             : $"must be 0, or at least {GroupVersion.OldestPeer}, so remove it. If INFO raft shows a lower "
@@ -122,7 +122,7 @@ internal sealed class RaftSection(OptionTable table)
                 + $"{GroupVersion.OldestPeerRelease}, or stop all nodes",
     });
 
-    /// <summary>The highest group version that this node proposes; null if there is no limit.</summary>
+    /// <summary>The highest group version that this node allows; null if there is no limit.</summary>
     public int? MaxGroupVersion => _maxGroupVersion.Value == 0 ? null : (int)_maxGroupVersion.Value;
 
     private readonly IntegerOption _responseTimeout = table.Add(Milliseconds(

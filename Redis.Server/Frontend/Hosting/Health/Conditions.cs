@@ -477,11 +477,10 @@ internal static class Conditions
     {
         Name = "RedisRaftUpgradeDeferred",
         Severity = Notice,
-        Summary = terms => $"All members of {terms.Cluster} could run a higher group version",
+        Summary = terms => $"{terms.Node} holds its group at a version, although all members could run a higher one",
         Action = "Once you no longer need a rollback, set raft.max-group-version to 0 on all nodes.",
         Runbook = "upgrades.md#keep-a-rollback-possible",
         Field = "raft_upgrade_warning",
-        IsOfGroup = true,
         Gauge = new("raft.upgrade.deferred", "1 while raft.max-group-version forbids a version that all members know"),
         AlertAfter = "1h",
     });
