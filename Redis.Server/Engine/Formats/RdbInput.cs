@@ -54,6 +54,9 @@ internal sealed class RdbInput
     /// </summary>
     public Action<long>? Charge { get; init; }
 
+    /// <summary>Whether <see cref="ReadListPack"/> converts <see cref="ShortBackLengths"/>.</summary>
+    public bool AcceptsShortBackLengths { get; set; }
+
     /// <summary>Bytes consumed so far.</summary>
     public long Offset => _bufferOffset + _position;
 
@@ -68,6 +71,9 @@ internal sealed class RdbInput
         _checksummed = _position;
         return _checksum.GetCurrentHashAsUInt64();
     }
+
+    /// <summary>Reads a string that holds a listpack, which is not validated yet.</summary>
+    public byte[] ReadListPack() => AcceptsShortBackLengths ? ShortBackLengths.Widen(ReadString()) : ReadString();
 
     /// <summary>Validates and loads a listpack from a string that was read.</summary>
     public ListPack LoadPack(byte[] bytes) =>

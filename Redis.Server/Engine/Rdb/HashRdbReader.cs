@@ -54,7 +54,7 @@ internal sealed class HashRdbReader(DataOptions options)
 
     private HashValue ReadHashListPack(RdbInput input, RdbOrigin origin)
     {
-        byte[] bytes = input.ReadString();
+        byte[] bytes = input.ReadListPack();
         ListPack pack = input.LoadPack(bytes);
         if (pack.Count % 2 != 0)
             throw input.CorruptionError("A hash has a field without value");
@@ -70,7 +70,7 @@ internal sealed class HashRdbReader(DataOptions options)
         // Skip the earliest expiry, which precedes the listpack. Each field carries its own.
         if (expires)
             _ = input.ReadInt64LittleEndian();
-        return UnpackHash(input, input.ReadString(), reader, expires);
+        return UnpackHash(input, reader is ListPackReader ? input.ReadListPack() : input.ReadString(), reader, expires);
     }
 
     /// <summary>

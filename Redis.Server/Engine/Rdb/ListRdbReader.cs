@@ -37,7 +37,8 @@ internal sealed class ListRdbReader(DataOptions options)
         for (int left = input.ReadCount(); left > 0; left--)
         {
             ulong container = type == RdbType.ListQuickList2 ? input.ReadLength() : RdbFormat.QuickListPacked;
-            byte[] node = input.ReadString();
+            bool isListPack = container == RdbFormat.QuickListPacked && type == RdbType.ListQuickList2;
+            byte[] node = isListPack ? input.ReadListPack() : input.ReadString();
             ListPack pack = container switch
             {
                 RdbFormat.QuickListPlain => PackOf(node),

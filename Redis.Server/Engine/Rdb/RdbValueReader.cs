@@ -45,7 +45,13 @@ internal sealed class RdbValueReader(DataOptions options)
     /// <summary>Receives a description of each repair of the value that is being read.</summary>
     public Action<string>? Repaired { get; set; }
 
-    public RedisValue Read(RdbInput input, RdbType type) => type switch
+    public RedisValue Read(RdbInput input, RdbType type)
+    {
+        input.AcceptsShortBackLengths = GroupVersion >= Formats.GroupVersion.ShortBackLengths;
+        return ReadByType(input, type);
+    }
+
+    private RedisValue ReadByType(RdbInput input, RdbType type) => type switch
     {
         // From type 22 on, Valkey's type numbers differ in meaning from Redis's.
         RdbType.HashMetadataPreRelease when Version >= RdbFormat.Valkey => ValueOf(_hashes.Read(input, type, Origin)),

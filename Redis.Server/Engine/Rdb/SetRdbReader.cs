@@ -63,7 +63,7 @@ internal sealed class SetRdbReader(DataOptions options)
     // a listpack as RdbType.Set.
     private SetValue? ReadPackedSet(RdbInput input)
     {
-        _listPack.Reset(input.ReadString());
+        _listPack.Reset(input.ReadListPack());
         SetValue? set = null;
         while (_listPack.TryNext(out ReadOnlySpan<byte> member))
         {

@@ -38,7 +38,7 @@ internal sealed class SortedSetRdbReader(DataOptions options)
 
     private SortedSetValue ReadSortedSetListPack(RdbInput input, RdbOrigin origin)
     {
-        byte[] bytes = input.ReadString();
+        byte[] bytes = input.ReadListPack();
         ListPack pack = input.LoadPack(bytes);
         if (pack.Count % 2 != 0)
             throw input.CorruptionError("A sorted set has a member without score");

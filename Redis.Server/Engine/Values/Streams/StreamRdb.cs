@@ -238,7 +238,7 @@ internal static class StreamRdb
         byte[] id = input.ReadString();
         if (id.Length != IdLength)
             throw input.CorruptionError("The id of a stream's node has another length than 16");
-        if (!ListPack.TryLoad(input.ReadString(), out ListPack pack) || !StreamNode.IsValid(pack, mayBeEmpty))
+        if (!ListPack.TryLoad(input.ReadListPack(), out ListPack pack) || !StreamNode.IsValid(pack, mayBeEmpty))
             throw input.CorruptionError("A node of a stream is damaged");
         if (!stream.TryLoadNode(Decode(id), pack))
             throw input.CorruptionError("A stream has a node twice");
