@@ -36,8 +36,8 @@ internal static class ConfigurationReference
 
         ## Accepted without effect
 
-        The other options of Redis 8.8 and Valkey 9.1 are checked and shown as in Redis, so that existing files and tools
-        work, but have no effect; [`redis-raft-full.conf`](deploy/redis-raft-full.conf) lists them. Some are set for safety:
+        The other options of Redis 8.8 and Valkey 9.1, and those in the stock files of Redis 8.12 and Valkey 9.2, are checked
+        and shown as in Redis, but have no effect; [`redis-raft-full.conf`](deploy/redis-raft-full.conf) lists them. Some are set for safety:
 
         | option | here |
         |---|---|
@@ -85,6 +85,7 @@ internal static class ConfigurationReference
         "tls-port", "tls-cert-file", "tls-key-file", "tls-key-file-pass", "tls-client-cert-file", "tls-client-key-file",
         "tls-client-key-file-pass", "tls-ca-cert-file", "tls-ca-cert-dir", "tls-auth-clients", "tls-protocols",
         "tls-ciphersuites", "masteruser", "masterauth", "tls-replication", "repl-timeout", "repl-backlog-size",
+        "replica-announce-ip", "replica-announce-port",
     ];
 
     public static string Make()

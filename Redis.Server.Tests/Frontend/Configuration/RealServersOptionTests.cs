@@ -76,6 +76,19 @@ internal sealed partial class RealServersOptionTests
         Assert.That(options.Table.Get(["primaryauth"], withSecrets: false), Is.Empty);
     }
 
+    [TestCase("backupdirname", "backupdir")]
+    [TestCase("backup-sealed-ttl", "0")]
+    [TestCase("hash-min-template-entries", "0")]
+    [TestCase("hash-max-template-entries", "0")]
+    [TestCase("hash-rdb-load-min-template-entries", "0")]
+    [TestCase("hash-rdb-load-max-template-entries", "0")]
+    [TestCase("hash-rdb-load-template-disassembly-threshold", "0")]
+    [TestCase("off-cpu-tracking", "yes")]
+    [TestCase("repl-compression", "no")]
+    [TestCase("repl-throttling-enabled", "no")]
+    public void AnOptionInTheStockFileOfANewerRelease_IsKnown_WithItsDefault(string name, string value) =>
+        Assert.That(new ServerOptions(ModuleList.All).Table.Get([name]), Is.EqualTo([(name, value)]));
+
     [TestCase("tls-auth-clients-user", "CN", "give its user a password")]
     [TestCase("rdma-port", "6380", "over TCP")]
     public void OptionsThatCannotBeIgnored_AreRefusedWithAReason(string name, string value, string reason) =>

@@ -2,6 +2,7 @@ using NUnit.Framework;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.RedisReplication;
+using Redis.Server.Modules.RedisReplication.Migration;
 using Redis.Server.Protocol;
 using Redis.Server.Tests.Simulation;
 
@@ -120,6 +121,62 @@ internal sealed class FailoverTests : FollowingSimulation
         Propose(payload);
 
         Assert.That(Cluster[1].Call("SET k v"), Does.StartWith("-READONLY"));
+    }
+
+    [Test]
+    public void AVoidedPromotion_NeverTakesEffect_AndTheCopyResumes(
+        [Values(GroupVersion.Promotions, GroupVersion.Newest)] int version)
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Options = Options, VersionLimit = version });
+        SimulatedSource source = Follow();
+        string formerId = source.Id;
+        byte[] late = SourcePayload.Build(
+            SourceStep.Promoted, SourceOf(Cluster[1])!.SourceId, source.Offset, ByteText.Encode(formerId));
+        string presentId = $"{long.Parse(formerId, null) + 1:d40}";
+
+        Assert.That(Cluster[1].Call($"REPLCONF raft-void {formerId}:{presentId}"), Is.EqualTo("OK"));
+        Poll("the entry", () => Field(Cluster[1], "raft_source_replid") == presentId);
+
+        Propose(late);
+        Assert.That(FirstReply(Cluster[2], formerId, source.Offset, "FAILOVER"), Does.Contain("replid must match"));
+        Assert.That(Cluster[1].Call("SET k v"), Does.StartWith("-READONLY"));
+        source.Execute(["failover"]);
+        source.Execute(["write", "1"]);
+        CatchUp(source);
+        Assert.That(FirstReply(Cluster[2], source.Id, source.Offset, "FAILOVER"), Does.StartWith(Continue));
+    }
+
+    [Test]
+    public void AVoiding_ForAnotherId_OrAfterThePromotion_ChangesNothing()
+    {
+        SimulatedSource source = Follow();
+        string other = new('b', 40);
+        Assert.That(Cluster[1].Call($"REPLCONF raft-void {source.Id}:short"), Is.EqualTo("-ERR syntax error"));
+        Assert.That(Cluster[1].Call($"REPLCONF raft-void {other}:{other}"), Is.EqualTo("OK"));
+        Assert.That(FirstReply(Cluster[1], source.Id, source.Offset, "FAILOVER"), Does.StartWith(Continue));
+
+        Assert.That(Cluster[1].Call($"REPLCONF raft-void {source.Id}:{other}"), Is.EqualTo("OK"));
+
+        Assert.That(Cluster[1].Call("SET k v"), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void AFence_EndsTheWritesOfAllNodes_ButNotTheStream_AndCanBeLifted()
+    {
+        SimulatedSource source = Follow();
+        FirstReply(Cluster[1], source.Id, source.Offset, "FAILOVER");
+        Cluster[1].Call("SET k v");
+        Cluster[1].Call("CLIENT PAUSE 1000 WRITE");
+
+        Assert.That(Cluster[1].Call(string.Join(' ', Fence.Request(position: null))), Is.EqualTo("OK"));
+
+        Cluster[1].Crash();
+        Poll("a refusal", () => Cluster[2].Call("SET k late").StartsWith("-READONLY", StringComparison.Ordinal));
+        SimulatedClient old = Psync(Cluster[3], source.Id, source.Offset);
+        Assert.That(old.Read(), Does.StartWith(Continue));
+        Assert.That(Cluster.Leader.Call("REPLICAOF NO ONE"), Is.EqualTo("OK"));
+        Assert.That(Cluster[2].Call("SET k again GET"), Is.EqualTo("v"));
+        Assert.That(Field(Cluster.Leader, "raft_promoted_replid"), Is.EqualTo(source.Id));
     }
 
     [Test]

@@ -112,6 +112,84 @@ internal sealed class SentinelClientTests() : FreshSimulation(Standalone)
         Assert.That(Views(sentinels), Is.EqualTo(["slave 99", "slave 1", "slave 1"]));
     }
 
+    [Test]
+    public void AHelloMessage_PassesAPauseOfWrites_WithoutChangingTheOffset([Values(1, 2)] int node)
+    {
+        SimulatedClient replica = Cluster[1].Connect(), subscriber = Cluster[node].Connect();
+        Assert.That(replica.Call("PSYNC ? -1"), Does.StartWith("FULLRESYNC"));
+        replica.Dispose();
+        subscriber.Call("SUBSCRIBE __sentinel__:hello");
+        SimulatedClient sentinel = Sentinels(master: null)[node - 1];
+        Assert.That(Cluster[1].Call("CLIENT PAUSE 3600000 WRITE"), Is.EqualTo("OK"));
+        Cluster.RunFor(500);
+        string offset = Offset();
+
+        Assert.That(sentinel.Pipeline("PUBLISH __sentinel__:hello text", "PING"), Is.EqualTo(["1", "PONG"]));
+
+        Assert.That(subscriber.Read(), Is.EqualTo("[message, __sentinel__:hello, text]"));
+        Cluster.RunFor(500);
+        Assert.That(Offset(), Is.EqualTo(offset));
+
+        string Offset() => Cluster[1].Call("INFO replication").Split("\r\n")
+            .Single(line => line.StartsWith("master_repl_offset:", StringComparison.Ordinal));
+    }
+
+    [TestCase("PING", "WRITE", "PUBLISH __sentinel__:hello text")]
+    [TestCase(SetName, "WRITE", "PUBLISH news text")]
+    [TestCase(SetName, "WRITE", "SET __sentinel__:hello text")]
+    [TestCase(SetName, "ALL", "PUBLISH __sentinel__:hello text")]
+    public void AnyOtherRequest_WaitsForTheEndOfAPause(string first, string kind, string line)
+    {
+        SimulatedClient client = Cluster[2].Connect();
+        client.Call(first);
+        Assert.That(Cluster[1].Call($"CLIENT PAUSE 3600000 {kind}"), Is.EqualTo("OK"));
+
+        client.Send(line);
+        Cluster.RunFor(1000);
+
+        Assert.That(client.Available, Is.Zero);
+        Cluster[1].Call("CLIENT UNPAUSE");
+        Assert.That(client.Read(), Does.Not.StartWith("-"));
+    }
+
+    [Test]
+    public void ALoginThatARestartedNodeCouldNotJudge_LosesItsConnection_OnceItCouldSucceed(
+        [Values("AUTH watcher secret", "HELLO 2 AUTH watcher secret")] string login)
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--requirepass admin" });
+        Cluster[1].Connect().Pipeline("AUTH admin", "ACL SETUSER watcher on >secret +@all");
+        Cluster.Converge();
+        foreach (SimulatedNode node in Cluster.Nodes)
+            node.Crash();
+
+        Cluster[3].Start();
+        Cluster.RunUntil(() => Cluster[3].IsLoaded);
+        SimulatedClient early = Cluster[3].Connect(), retrying = Cluster[3].Connect();
+        Assert.That(early.Call(login), Does.StartWith("-LOADING"));
+        Assert.That(early.Call("PING"), Does.StartWith("-NOAUTH"));
+        Assert.That(retrying.Call(login), Does.StartWith("-LOADING"));
+        Cluster[1].Start();
+        Poll("the login", () => !retrying.Call(login).StartsWith('-'));
+
+        early.Send("PING");
+
+        Cluster.RunUntil(() => early.IsClosed);
+        Assert.That(retrying.Call("GET k"), Does.StartWith("-NOPERM"));
+        Assert.That(retrying.Call("PING"), Is.EqualTo("PONG"));
+    }
+
+    [Test]
+    public void ASentinelWhoseLoginHasFailed_LosesItsConnection_UnlikeOtherClients()
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--requirepass admin" });
+        SimulatedClient sentinel = Cluster[2].Connect(), other = Cluster[2].Connect();
+
+        sentinel.Send("AUTH watcher secret", SetName, "PING");
+
+        Cluster.RunUntil(() => sentinel.IsClosed);
+        Assert.That(other.Pipeline("AUTH watcher secret", "PING", "AUTH admin")[2], Is.EqualTo("OK"));
+    }
+
     private static IEnumerable<string> Views(SimulatedClient[] sentinels) => [.. sentinels.Select(Describe)];
 
     /// <summary>The role in INFO, and the last number of the IP address of the master or of each replica.</summary>

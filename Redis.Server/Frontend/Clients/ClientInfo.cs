@@ -70,6 +70,9 @@ internal sealed class ClientInfo
     /// <summary>Whether the client has learned the nodes' roles from CLUSTER NODES, SLOTS or SHARDS.</summary>
     public bool KnowsTopology { get; set; }
 
+    /// <summary>Whether its last login was refused because this node did not know its users yet. Thread-safe.</summary>
+    public bool HasEarlyLogin { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
     /// <summary>Null unless the client is a Redis Sentinel. Set on the network thread.</summary>
     public SentinelClient? Sentinel { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 

@@ -16,7 +16,6 @@ internal sealed class SentinelClient
     private const int MaxHelloLength = 4096;
 
     private volatile string _master = "";
-    private volatile string? _demotedTo;
     private volatile bool _hasPromotedNode;
 
     /// <summary>The host:port that it takes for the master; empty until it has named one.</summary>
@@ -27,8 +26,10 @@ internal sealed class SentinelClient
     /// </summary>
     public bool HasPromotedNode => _hasPromotedNode;
 
-    /// <summary>Whether it has told this node to follow its present master, which is no member.</summary>
-    public bool ExpectsReplicaOfRedis => _demotedTo == _master;
+    private static ReadOnlySpan<byte> HelloChannel => "__sentinel__:hello"u8;
+
+    public static bool IsHello(Command command, CommandArgs args) =>
+        command.FullName == "publish" && args[1].SequenceEqual(HelloChannel);
 
     /// <summary>Recognizes a Sentinel, and reads its hello messages. The command is null if it is unknown.</summary>
     public static void Observe(ClientInfo client, Command? command, CommandArgs args)
@@ -38,22 +39,17 @@ internal sealed class SentinelClient
 
         if (args.Is(1, "setname"u8) && command?.FullName is null or "client|setname")
             client.Sentinel = IsSentinelName(args[2]) ? new SentinelClient() : null;
-        else if (client.Sentinel is { } sentinel && args.Is(1, "__sentinel__:hello"u8))
+        else if (client.Sentinel is { } sentinel && args.Is(1, HelloChannel))
             sentinel.OnHello(args[2]);
     }
 
     /// <summary>It has sent SLAVEOF NO ONE.</summary>
-    public void OnPromotion()
-    {
-        _demotedTo = null;
-        _hasPromotedNode = true;
-    }
+    public void OnPromotion() => _hasPromotedNode = true;
 
     /// <summary>It has sent SLAVEOF with this host:port.</summary>
-    public void OnDemotion(string master, bool isMember)
+    public void OnDemotion(string master)
     {
         _master = master;
-        _demotedTo = isMember ? null : master;
         _hasPromotedNode = false;
     }
 

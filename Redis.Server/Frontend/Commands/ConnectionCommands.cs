@@ -135,6 +135,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         bool isPasswordUnwanted = args.Count == 2 && users.Default.Rights.NeedsNoPassword;
         if (isPasswordUnwanted && logins.MayLackUsers)
         {
+            client.Info.HasEarlyLogin = true;
             reply.Error(LoginRefusal.UnknownYet);
             return;
         }
@@ -163,10 +164,12 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             bool mayBeNode = options.PeerCredentials is { } own && user.SequenceEqual(ByteText.Encode(own.User));
             bool mayBecomeValid = (logins.MayLackUsers && !mayBeNode)
                 || users.MayAcceptAfterStart(AclText.Decode(user), AclPassword.Hash(password));
+            client.Info.HasEarlyLogin = mayBecomeValid;
             reply.Error(mayBecomeValid ? LoginRefusal.UnknownYet : WrongPassword);
             return false;
         }
 
+        client.Info.HasEarlyLogin = false;
         return true;
     }
 

@@ -29,18 +29,23 @@ internal sealed class ReplicationInfo(CommandContext context, IGroupView group, 
         ReplicationOffsets offsets = OffsetsOf(status);
         string? master = asFollower ? LeaderOf(status) : null;
         IEnumerable<ReplicaStatus> members = Followers(status, offsets, asStandalone);
-        if (client is { Sentinel: { } sentinel } && role.HidesFollowers && !context.State.IsReplica)
+        (string Host, int Port)? left = null;
+        if (client is { Sentinel: { } sentinel } && !context.State.IsReplica)
         {
-            SentinelView view = new(group, role, sentinel, client.LocalAddress);
-            master = view.FindMaster();
-            members = master is null ? view.LiveMembers.Select(member => Describe(member, status, offsets)) : [];
+            string ownAddress = hooks.ExternalReplication?.AnnouncedFormOf(client.LocalAddress) ?? client.LocalAddress;
+            SentinelView view = new(group, role, sentinel, ownAddress);
+            left = view.HasChosenMember ? null : FindLeftUpstream(sentinel);
+            if (role.HidesFollowers)
+            {
+                master = view.FindMaster();
+                members = master is null ? view.LiveMembers.Select(member => Describe(member, status, offsets)) : [];
+            }
         }
 
-        (string Host, int Port)? left = FindLeftUpstream(client);
         bool isReplica = master is not null || left is not null || context.State.IsReplica;
         InfoText.Section(text, "Replication", ("role", isReplica ? "slave" : "master"));
         if (left is (string leftHost, int leftPort))
-            WriteLeftUpstream(text, leftHost, leftPort);
+            WriteLeftUpstream(text, leftHost, leftPort, client!.Sentinel!);
         else if (master is not null)
             WriteMaster(text, master, status, offsets);
         else
@@ -117,31 +122,29 @@ internal sealed class ReplicationInfo(CommandContext context, IGroupView group, 
             ("replica_announced", settings.IsAnnounced ? 1 : 0));
 
     /// <summary>
-    /// The Redis that the cluster has left, for a Sentinel that still wants the cluster as a replica; otherwise null.
+    /// The Redis that the cluster has left, and as whose replica it appears to a Sentinel that has chosen no member.
     /// </summary>
     /// <remarks>
-    /// A Redis would obey that Sentinel. The cluster refuses, and so lacks the writes of the Sentinel's master. But a
-    /// Sentinel reads the priority only from a replica, and would promote a master by the last one that it has seen.
+    /// The cluster lacks the writes of that Sentinel's master. But a Sentinel reads the priority only from a replica,
+    /// and would promote a master by the last one that it has seen, or by the default after its own restart.
     /// </remarks>
-    private (string Host, int Port)? FindLeftUpstream(ClientInfo? client)
+    private (string Host, int Port)? FindLeftUpstream(SentinelClient sentinel)
     {
-        if (client?.Sentinel is not { ExpectsReplicaOfRedis: true })
+        if (hooks.ExternalReplication is not { FormerUpstream: (string host, int port, bool hasWrites) } external)
             return null;
 
-        if (hooks.ExternalReplication?.FormerUpstream is not (string host, int port, bool hasWrites))
-            return null;
-
-        // The followers of a cluster in use get such an order if the Sentinel knows the leader by another address.
-        return group.IsFollower && hasWrites ? null : (host, port);
+        // The Sentinels of a cluster in use may know its master by an address that this node does not recognize.
+        bool isInUse = hasWrites && external.ReplicaSettings.Priority != 0;
+        return isInUse && !HostPort.AreSame(sentinel.Master, $"{host}:{port}") ? null : (host, port);
     }
 
-    private void WriteLeftUpstream(StringBuilder text, string host, int port)
+    private void WriteLeftUpstream(StringBuilder text, string host, int port, SentinelClient sentinel)
     {
         InfoText.Fields(text, ("master_host", host), ("master_port", port), ("master_link_status", "down"));
 
-        // An operator chooses the cluster's data by making the old master its replica. The Sentinels may then follow.
+        // Once the Sentinel's own master is a replica of this node, the cluster's data counts, and it may follow.
         IExternalReplication external = hooks.ExternalReplication!;
-        bool isFollowed = external.Replicas.Any();
+        bool isFollowed = external.Replicas.Any(one => HostPort.AreSame($"{one.Host}:{one.Port}", sentinel.Master));
         WriteReplicaSettings(text, isFollowed ? external.ReplicaSettings : (0, false));
     }
 

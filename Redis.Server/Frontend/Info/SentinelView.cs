@@ -21,6 +21,10 @@ internal sealed class SentinelView(IGroupView group, ReportedRole role, Sentinel
     public IEnumerable<Member> LiveMembers => _members.LeaderFirst.Where(member =>
         member.Id != _members.Self && group.IsConnected(member.Id) && !group.IsSilent(member.Id));
 
+    /// <summary>Whether the Sentinel takes any member for the master, or has just promoted this one.</summary>
+    public bool HasChosenMember => sentinel.HasPromotedNode || IsOwnAddress(sentinel.Master)
+        || _members.LeaderFirst.Any(member => group.IsAddressOf(member, sentinel.Master));
+
     /// <summary>
     /// The host:port whose replica this node claims to be; empty if it knows no leader, and null if it is the master.
     /// </summary>

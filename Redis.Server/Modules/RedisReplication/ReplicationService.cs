@@ -70,6 +70,9 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
 
     public long StreamEnd => _replicas.Backlog.End;
 
+    public string AnnouncedFormOf(string localAddress) =>
+        AnnouncedAddress.Of(localAddress, _options.AnnouncedHost, _options.AnnouncedPort);
+
     public IReadOnlyList<string> FindReplicasBehind(long offset) =>
     [
         .. _replicas.All
@@ -163,12 +166,14 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
                 + (link.CopySize > 0 ? $" of {InfoText.HumanBytes(link.CopySize)}" : ""),
             _ => "connecting",
         };
-        InfoText.Fields(text, ("raft_source", $"{source.Host}:{source.Port}: {progress}".ReplaceLineEndings(" ")));
+        InfoText.Fields(text,
+            ("raft_source", $"{source.Host}:{source.Port}: {progress}".ReplaceLineEndings(" ")),
+            ("raft_source_replid", source.ReplicationId));
     }
 
     private void WritePromotion(StringBuilder text)
     {
-        if (_promotion.From is not { } source)
+        if (_promotion.From is not { ReplicationId.Length: > 0 } source)
             return;
 
         InfoText.Fields(text,

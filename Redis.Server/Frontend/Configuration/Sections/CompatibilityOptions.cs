@@ -33,6 +33,7 @@ internal sealed class CompatibilityOptions
         rows.AddCluster();
         rows.AddMemory();
         rows.AddTls();
+        rows.AddNewerRedis();
         rows.AddValkey();
     }
 
@@ -150,8 +151,6 @@ internal sealed class CompatibilityOptions
         Number("repl-diskless-sync-max-replicas", 0, 0, int.MaxValue, Mutable);
         Number("repl-ping-replica-period", 10, 1, int.MaxValue, Mutable, "repl-ping-slave-period");
         YesNo("repl-rdb-channel", true, Hidden);
-        Text("replica-announce-ip", "", Mutable, "slave-announce-ip");
-        Number("replica-announce-port", 0, 0, 65535, Mutable, "slave-announce-port");
         Bytes("replica-full-sync-buffer-limit", 0, Mutable);
         YesNo("replica-ignore-disk-write-errors", false, Mutable);
         YesNo("replica-ignore-maxmemory", true, Mutable, "slave-ignore-maxmemory");
@@ -223,6 +222,21 @@ internal sealed class CompatibilityOptions
         YesNo("tls-prefer-server-ciphers", false, Mutable);
     }
 
+    /// <summary>Adds the options of Redis 8.10 and 8.12, which are hidden like those of Valkey.</summary>
+    private void AddNewerRedis()
+    {
+        Number("backup-sealed-ttl", 0, 0, long.MaxValue, Hidden);
+        Text("backupdirname", "backupdir", Hidden | Immutable);
+        YesNo("bitmap-default-roaring", false, Hidden);
+        YesNo("cluster-bus-port-protected-mode", false, Hidden);
+        Number("hash-max-template-entries", 0, 0, long.MaxValue, Hidden);
+        Number("hash-min-template-entries", 0, 0, long.MaxValue, Hidden);
+        Number("hash-rdb-load-max-template-entries", 0, 0, long.MaxValue, Hidden);
+        Number("hash-rdb-load-min-template-entries", 0, 0, long.MaxValue, Hidden);
+        Number("hash-rdb-load-template-disassembly-threshold", 0, 0, long.MaxValue, Hidden);
+        YesNo("off-cpu-tracking", true, Hidden);
+    }
+
     /// <summary>
     /// Adds the Valkey-only options. They are hidden, so that CONFIG GET * lists the same options as Redis.
     /// </summary>
@@ -248,6 +262,8 @@ internal sealed class CompatibilityOptions
         YesNo("enable-debug-assert", false, Hidden | Immutable);
         Number("events-per-io-thread", 2, 0, int.MaxValue, Hidden);
         YesNo("extended-redis-compatibility", false, Hidden);
+        YesNo("forkless-infrastructure-enabled", false, Hidden | Immutable);
+        Choice("forkless-policy", "require-fork", ["require-fork", "prefer-forkless"], Hidden);
         Text("hash-seed", "", Hidden | Immutable);
         YesNo("import-mode", false, Hidden);
         YesNo("io-threads-always-active", false, Hidden);
@@ -262,7 +278,9 @@ internal sealed class CompatibilityOptions
         Words("rdma-bind", [], Hidden);
         Number("rdma-completion-vector", -1, -1, 1024, Hidden | Immutable);
         Number("rdma-rx-size", 1 << 20, 64 << 10, 16 << 20, Hidden | Immutable);
+        Text("repl-compression", "no", Hidden);
         YesNo("repl-mptcp", false, Hidden | Immutable);
+        YesNo("repl-throttling-enabled", false, Hidden);
         Text("slot-migration-max-failover-repl-bytes", "0", Hidden,
             check: size => size == "-1" || MemorySize.TryParse(size, out _) ? null : "argument must be a memory value");
         Number("tls-auto-reload-interval", 0, 0, int.MaxValue, Hidden);

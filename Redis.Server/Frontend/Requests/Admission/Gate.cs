@@ -238,6 +238,14 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (command == PeerHandshake.Row)
             LogRefusedPeer(needsAuth);
 
+        // A Sentinel logs in once for each connection, ignores the reply, and keeps any connection that answers.
+        bool mustLogInAgain = client.Info.HasEarlyLogin || (needsAuth && client.Info.Sentinel is not null);
+        if (mustLogInAgain && !node.Logins.MayLackUsers)
+        {
+            client.End(ConnectionState.Closing);
+            return;
+        }
+
         byte[] error = needsAuth ? NoAuth : _access.Deny(denial, command, args);
         bool mayBeGrantedInLog = !needsAuth && command is not LocalCommand && client.Info.PeerUser is null
             && node.Logins.MayLackUsers;

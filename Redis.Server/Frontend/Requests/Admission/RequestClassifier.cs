@@ -31,6 +31,13 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         Affinity.Require(ThreadRole.Network);
         Command command = request.Command!;
         CommandArgs args = request.Args;
+        if (WaitRules.PassesPause(node, client, command, args))
+        {
+            pipeline.Stage(RequestKind.Local, command, request.ToFrame(node.Commands.HasRenamed));
+            pipeline.DrainAfterThis();
+            return;
+        }
+
         if (KeepsToken(request))
         {
             ReadOnlyMemory<byte> withToken = request.ToFrameWithToken(node.Commands.HasRenamed);

@@ -59,6 +59,18 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
         return Ordering.None;
     }
 
+    /// <summary>
+    /// Whether a request is a Sentinel's hello message during a pause of writes. The Sentinel's PING would otherwise
+    /// wait behind it, and the Sentinel would replace a master that is only paused.
+    /// </summary>
+    /// <remarks>
+    /// It then reaches only this node's subscribers, as on a Redis replica, and so changes no replication offset.
+    /// That is enough, because a Sentinel sends it to each server and to each other Sentinel.
+    /// </remarks>
+    public static bool PassesPause(PipelineContext node, ClientConnection client, Command command, CommandArgs args) =>
+        client.Info.Sentinel is not null && node.Clients.Pause.Kind == PauseKind.Write && !client.Transaction.IsOpen
+        && SentinelClient.IsHello(command, args);
+
     private static Ordering OrderingOfExec(TransactionQueue queue)
     {
         Ordering ordering = queue.MayWrite ? Ordering.Write : Ordering.None;
@@ -107,7 +119,7 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
         if (command is ScriptCommand script)
             return script.MayWrite && !node.Engine.RunsDuringWritePause(script, args);
 
-        return command.MayWrite;
+        return command.MayWrite && !PassesPause(node, client, command, args);
     }
 
     /// <summary>The conditions, of which one must hold for the node's own pause to apply to a request.</summary>

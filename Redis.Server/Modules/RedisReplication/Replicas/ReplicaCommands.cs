@@ -1,3 +1,4 @@
+using System.Text;
 using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Modules.RedisReplication.ReplicaCommands>;
 
 namespace Redis.Server.Modules.RedisReplication;
@@ -73,6 +74,14 @@ internal sealed class ReplicaCommands(CommandContext context, IGroupView group, 
                     SourceState.Of(context).Source))
                 {
                     reply.Error(LoopDetection.Loop);
+                    return;
+                }
+            }
+            else if (Ascii.EqualsIgnoreCase(args[i], Promoter.VoidOption))
+            {
+                if (!promoter.TryVoid(ByteText.Decode(value)))
+                {
+                    reply.Error(Errors.Syntax);
                     return;
                 }
             }

@@ -13,6 +13,11 @@ namespace Redis.Server.Modules.RedisReplication;
 /// </remarks>
 internal sealed class Promoter(ModuleContext node, Replicas replicas)
 {
+    /// <summary>The option in REPLCONF raft-void FORMER-ID:PRESENT-ID.</summary>
+    public const string VoidOption = "raft-void";
+
+    private const int ReplicationIdLength = 40;
+
     // In milliseconds. The source accepts no writes while it waits for the reply.
     private const long Timeout = 10_000;
 
@@ -39,6 +44,32 @@ internal sealed class Promoter(ModuleContext node, Replicas replicas)
             _logger.LogWarning("A request to promote the cluster at offset {Offset} fails: {Error}", offset, error);
 
         return error;
+    }
+
+    /// <summary>
+    /// Proposes an entry that voids any promotion which is still on its way. Only a leader does so, and INFO shows
+    /// the outcome. Returns false if the ids are malformed.
+    /// </summary>
+    /// <remarks>
+    /// A source that aborts its FAILOVER takes a new replication id, and a promotion counts only under the id that the
+    /// cluster has. The link would record the new id too, but it may be cut while the source's writes wait.
+    /// </remarks>
+    public bool TryVoid(string ids)
+    {
+        if (ids.Split(':') is not [var former, { Length: ReplicationIdLength } present]
+            || !present.All(char.IsAsciiHexDigit))
+        {
+            return false;
+        }
+
+        if (_state.Source is { ReplicationId.Length: > 0 } source && source.ReplicationId == former)
+        {
+            byte[] payload = SourcePayload.Build(
+                SourceStep.ReplicationIdChanged, source.SourceId, source.Offset, Encoding.ASCII.GetBytes(present));
+            node.Proposer.ProposeAsLeader(payload, static _ => { });
+        }
+
+        return true;
     }
 
     private static string? RefusalOf(ReplicationSource source, string replicationId, long offset)

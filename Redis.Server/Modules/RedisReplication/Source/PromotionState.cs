@@ -13,6 +13,7 @@ internal sealed class PromotionState(CommandContext context) : ISnapshotPart
     private volatile ReplicationSource? _from;
 
     /// <summary>The source as of the promotion; null once a later copy has replaced the data. Thread-safe.</summary>
+    /// <remarks>It has no replication id if the cluster has left it before the first copy was complete.</remarks>
     public ReplicationSource? From => _from;
 
     /// <summary>Whether a write command or a restore has run since the promotion.</summary>

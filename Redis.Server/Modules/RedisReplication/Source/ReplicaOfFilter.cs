@@ -5,8 +5,9 @@ namespace Redis.Server.Modules.RedisReplication;
 /// <summary>Refuses REPLICAOF requests that would harm the cluster. Runs on network threads.</summary>
 /// <remarks>
 /// Once the cluster has replicated from a Redis, the Sentinels that monitor that Redis regard the cluster as one of its
-/// replicas. A Sentinel may promote the cluster (REPLICAOF NO ONE). It may not point the cluster at another master,
-/// because that would replace the cluster's data. Nobody may point the cluster at one of its own members.
+/// replicas. A Sentinel may promote the cluster (REPLICAOF NO ONE) unless replica-priority is 0. It may not point the
+/// cluster at another master, because that would replace the cluster's data. Nobody may point the cluster at one of its
+/// own members.
 /// </remarks>
 internal sealed class ReplicaOfFilter(
     IGroupView group, SourceState state, NodeClient nodes, ServerOptions options, ILogger logger)
@@ -28,25 +29,28 @@ internal sealed class ReplicaOfFilter(
 
         SentinelClient? sentinel = client.Info.Sentinel;
         if (args.Is(1, "no"u8) && args.Is(2, "one"u8))
-        {
-            if (sentinel is not null)
-            {
-                sentinel.OnPromotion();
-                RequestLeadership();
-            }
-
-            return null;
-        }
+            return sentinel is null ? null : AdmitPromotion(sentinel);
 
         string master = $"{ByteText.Decode(args[1])}:{ByteText.Decode(args[2])}";
         if (sentinel is not null)
         {
-            sentinel.OnDemotion(master, IsMember(master));
+            sentinel.OnDemotion(master);
             return RefuseSentinel(client, master);
         }
 
         if (IsMember(master))
             return ByteText.Encode($"-ERR {master} is a member of this cluster\r\n");
+        return null;
+    }
+
+    /// <summary>A Sentinel chooses by the priority that it has last read, which may be outdated.</summary>
+    private byte[]? AdmitPromotion(SentinelClient sentinel)
+    {
+        if (options.Replication.Priority == 0)
+            return "-ERR this cluster has replica-priority 0, so a Sentinel cannot promote it\r\n"u8.ToArray();
+
+        sentinel.OnPromotion();
+        RequestLeadership();
         return null;
     }
 

@@ -133,6 +133,9 @@ internal sealed class SourceConnector : IDisposable
                 return "this node is not the leader";
             }
 
+            if (source.Port == 0)
+                return "port 0 only keeps the cluster read-only. If migrate --back was interrupted, repeat it";
+
             SourceAdmission admission =
                 await SourceAdmission.CreateAsync(_node, _options.Raft.ConnectionTimeout).ConfigureAwait(false);
 

@@ -170,6 +170,10 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
             if (continuesStream && _exactCopy.IsExact && source.StopReason.Length == 0)
                 ReplicaFeed.Of(context).Continue(source.ReplicationId, source.Offset);
         }
+        else if (_source is not null && _promotion.From is null && context.Version >= GroupVersion.AbandonedCopies)
+        {
+            _promotion.Record(_source); // its Sentinels know the cluster from the start of the copy
+        }
 
         _exactCopy.IsExact = false;
         Source = null;

@@ -70,6 +70,9 @@ internal interface IExternalReplication
     /// </summary>
     (string Host, int Port, bool HasWrites)? FormerUpstream { get; }
 
+    /// <summary>An address of this node, with replica-announce-ip and replica-announce-port applied.</summary>
+    string AnnouncedFormOf(string localAddress);
+
     /// <summary>Writes the reply to ROLE, if the cluster replicates from another server.</summary>
     bool TryWriteUpstreamRole(RespWriter reply);
 }
