@@ -17,7 +17,7 @@ internal sealed partial class CommandLineExampleTests
         "log", "skip", "proxy", "migrate", "--check-config", "--version", "--help"];
     private static readonly string[] OptionsOfTools = ["nodes", "groups", "watch", "json", "password", "yes", "to", "from", "keep",
         "can-stop", "replace", "until", "before", "command", "limit", "dry-run", "back", "sentinel", "master-name",
-        "finish"];
+        "finish", "abort"];
     private static readonly string[] CliOptionsWithValue = ["-h", "-p", "-a", "-n", "--cert", "--key", "--cacert",
         "--user", "--pass", "--rdb", "-r", "-i"];
 

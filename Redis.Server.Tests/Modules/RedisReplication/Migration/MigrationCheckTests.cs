@@ -13,9 +13,11 @@ internal sealed class MigrationCheckTests
     [TestCase("redis_version:6.2.6", "Redis 6.2.6", false, false)]
     [TestCase("redis_version:7.0.15", "Redis 7.0.15", true, false)]
     [TestCase("redis_version:8.10.3", "Redis 8.10.3", true, false)]
+    [TestCase("redis_version:8.12.1", "Redis 8.12.1", true, false)]
     [TestCase("redis_version:9.0.0", "Redis 9.0.0", true, true)]
     [TestCase("redis_version:7.2.4 valkey_version:9.1.2", "Valkey 9.1.2", true, false)]
-    [TestCase("redis_version:7.2.4 valkey_version:9.2.0", "Valkey 9.2.0", true, true)]
+    [TestCase("redis_version:7.2.4 valkey_version:9.2.0", "Valkey 9.2.0", true, false)]
+    [TestCase("redis_version:7.2.4 valkey_version:10.0.0", "Valkey 10.0.0", true, true)]
     public void AVersion_IsJudged(string fields, string product, bool canFollow, bool isNewer)
     {
         RaftInfo info = Info(fields);
@@ -47,12 +49,41 @@ internal sealed class MigrationCheckTests
             Info($"total_system_memory:{1000 << 20} used_memory:{usedMegabytes << 20}"), megabytes << 20) is not null,
         Is.EqualTo(isShort));
 
-    [TestCase("maxmemory:0 maxmemory_policy:noeviction", false)]
-    [TestCase("maxmemory:100 maxmemory_policy:noeviction", false)]
-    [TestCase("maxmemory:99 maxmemory_policy:noeviction", true)]
-    [TestCase("maxmemory:99 maxmemory_policy:allkeys-lru", false)]
-    public void AMaxMemory_ThatWouldRefuseWrites_IsAProblem(string fields, bool isProblem) =>
-        Assert.That(SourceChecks.FindLimitBelow(Info(fields), 100) is not null, Is.EqualTo(isProblem));
+    [Test]
+    public void WhatNewerReleasesHave_IsNamed_OnlyIfItIsUsed()
+    {
+        RaftInfo used = Info("hash_templates:2 blessed_keys:1 cmdstat_zmove:calls=1 cmdstat_sexpire:calls=1 "
+            + "cmdstat_bless|set:calls=1 cmdstat_phset:calls=1");
+        Assert.That(SourceChecks.LackingCommands(used, Commands),
+            Is.EqualTo(["bless|set", "phset", "sexpire", "zmove"]));
+        Assert.That(string.Join(' ', SourceChecks.LackingFeatures(used, makesBitmaps: true)),
+            Does.Match("templates.*BLESS.*bitmaps"));
+        Assert.That(SourceChecks.LackingFeatures(Info("hash_templates:0 blessed_keys:0"), false), Is.Empty);
+    }
+
+    [TestCase(0, "noeviction", 0, false, false)]
+    [TestCase(100, "noeviction", 0, false, false)]
+    [TestCase(99, "noeviction", 2, true, false)]
+    [TestCase(100, "allkeys-lru", 0, false, false)]
+    [TestCase(99, "allkeys-lru", 0, false, true)]
+    [TestCase(100, "volatile-lru", 0, false, false)]
+    [TestCase(99, "volatile-lru", 1, true, true)]
+    [TestCase(99, "volatile-ttl", 2, false, true)]
+    public void AMaxMemory_BelowTheData_IsNamed_UnderEveryPolicy(
+        int limit, string policy, int expiringKeys, bool refuses, bool evicts)
+    {
+        RaftInfo info = Info($"maxmemory:{limit} maxmemory_policy:{policy} db0:keys=2,expires={expiringKeys}");
+        Assert.That(SourceChecks.FindLimitBelow(info, 100) is not null, Is.EqualTo(refuses));
+        Assert.That(SourceChecks.FindEvictions(info, 100) is not null, Is.EqualTo(evicts));
+    }
+
+    [TestCase("master_replid:b master_replid2:a second_repl_offset:101 master_repl_offset:100", true)]
+    [TestCase("master_replid:b master_replid2:a second_repl_offset:101 master_repl_offset:127", false)]
+    [TestCase("master_replid:b master_replid2:a second_repl_offset:74 master_repl_offset:100", false)]
+    [TestCase("master_replid:b master_replid2:0 second_repl_offset:-1 master_repl_offset:100", false)]
+    public void AnOldMaster_MayBeDemoted_OnlyWithoutWritesOfItsOwn(string fields, bool mayBeDemoted) => Assert.That(
+        SourceChecks.StandsAtPromotion(Info(fields), Info("raft_promoted_replid:a raft_promoted_offset:100")),
+        Is.EqualTo(mayBeDemoted));
 
     [TestCase("master_replid:a master_replid2:0 second_repl_offset:-1", true)]
     [TestCase("master_replid:b master_replid2:a second_repl_offset:101", true)]
@@ -75,6 +106,22 @@ internal sealed class MigrationCheckTests
     public void ASelector_StaysOneRule() => Assert.That(Users("app on ~a* +get (%R~b* -@all +get)").All[0].Rules,
         Is.EqualTo(new[] { "on", "~a*", "+get", "(%R~b* -@all +get)" }));
 
+    [Test]
+    public void ARoleOfValkey_IsNoUser_AndGivesItsRightsToItsUsers()
+    {
+        UserList list = UserList.Parse(
+        [
+            "role reader ~a* resetchannels alldbs -@all +get (~b* resetchannels -@all +strlen)",
+            "role app ~c* resetchannels -@all +set", "user app on >x resetchannels -@all role=reader,app",
+            "user other on >x -@all role=app",
+        ], Commands);
+
+        Assert.That(list.All.Select(user => $"{user.Name}{user.Fault}"), Is.EqualTo(["app", "other"]));
+        Assert.That(list.FindDenied("app", "GET a1", "STRLEN b1", "SET c1 v", "SET a1 v"), Is.EqualTo("SET a1 v"));
+        Assert.That(list.FindDenied("other", "SET c1 v", "GET a1"), Is.EqualTo("GET a1"));
+    }
+
+    [TestCase("app on role=unknown")]
     [TestCase("app on db=1 +@all")]
     [TestCase("app on +no.such.command")]
     [TestCase("app on ~\uFFFD* +@all")]

@@ -14,6 +14,11 @@ internal static class Advice
     public const string FailedHandOver = "Its log says why it has not handed over. It must be able to "
         + "connect to the nodes and, with TLS, trust their authority and have a certificate that they trust";
 
+    public const string NameSentinels = "Sentinels monitor the master: add --sentinel and --master-name";
+    public const string RolesChanged = "the servers have changed their roles meanwhile. Run this command again";
+    public const string GoingBack = "the way back has begun, and migrate --back completes it";
+    public const string PrioritiesRemain = "old servers may keep replica-priority 0 until you run migrate --abort";
+
     public const string StepsWithFile = """
         These steps remain (docs/migration.md#from-a-file-of-redis):
           1. Stop writing to it, and export its data as an RDB file.
@@ -23,6 +28,16 @@ internal static class Advice
 
     public static string ForUser(string name) => $"Give the cluster's user {name} the same passwords and rights, "
         + $"for example with ACL SETUSER {name} on >PASSWORD";
+
+    public static string StillPaused(MigrationSite site, IOException cause) =>
+        $"the writes of {site.Source} may still be paused, because the cluster may have been promoted. Run this "
+        + "command again once both sides answer. To go on without the cluster, keep its nodes stopped, and send "
+        + $"{site.Source} CLIENT UNPAUSE. The cause: {cause.Message}";
+
+    public static string SourceMayLackWrites(MigrationSite site) =>
+        $"{site.Source} may lack writes of the cluster, for example after a restart. To keep the cluster's data, send "
+        + "the cluster REPLICAOF NO ONE, and run migrate without --back. To keep the old master's, send the cluster "
+        + $"REPLICAOF {Words(site.Source.Address)}, and run this command again";
 
     public static string StepsByHand(MigrationSite site)
     {
@@ -61,7 +76,12 @@ internal static class Advice
                 + "is not its master. --from must name the master",
             MigrationStage.SentinelsDisagree => $"the Sentinels name {named} as the master, which does not fit "
                 + $"the roles of {site.Source} and the cluster. Check --from and --master-name, or let a failover end",
-            _ => "the servers have changed their roles meanwhile. Run this command again",
+            MigrationStage.GoingBack => GoingBack,
+            MigrationStage.HandingOver => "the cut-over has begun, and a run without --dry-run ends it",
+            MigrationStage.HandedOver => "the cluster is the master. Run migrate to complete that, or migrate --back",
+            MigrationStage.NotStarted or MigrationStage.Occupied =>
+                $"{site.Source} is a master, and the cluster does not follow it",
+            _ => RolesChanged,
         });
     }
 
@@ -72,7 +92,7 @@ internal static class Advice
             : "The clients of the Sentinels now use the cluster.");
         site.Report("An old server that restarts from its original file can lose writes. Put these lines at the end of "
             + $"{(site.Sentinels is null ? "the old master's" : "each one's")} file, and into whatever generates it:");
-        string master = string.Join(' ', RemoteServer.Words(site.Source.Info("replication").Master));
+        string master = Words(site.Source.Info("replication").Master);
         site.Report($"  replicaof {master}");
         site.Report("  replica-priority 0");
         site.Report("  replica-read-only yes");
@@ -87,14 +107,30 @@ internal static class Advice
         if (site.QuerySentinels() is [var view, ..])
         {
             site.Report("Whatever generates the Sentinels' files needs this line instead of the old one:");
-            site.Report($"  sentinel monitor {site.Sentinels!.Name} {string.Join(' ', RemoteServer.Words(view.Named))} "
-                + view.Master.Field("quorum"));
+            site.Report($"  sentinel monitor {site.Sentinels!.Name} {Words(view.Named)} {view.Master.Field("quorum")}");
             site.Report("The nodes' files need this line, which lets the Sentinels replace a failed node:");
             site.Report("  replica-priority 1");
         }
 
         site.Report("Once you need no way back, stop the old servers, and repeat this command with --finish.");
     }
+
+    public static void ReportReturn(MigrationSite site)
+    {
+        site.Report(site.Sentinels is null ? $"Clients of the cluster now get READONLY. Connect them to {site.Source}."
+            : $"The clients of the Sentinels now use {site.Source}.");
+        site.Report("Remove the lines that migrate has printed from whatever generates the files of the old servers, "
+            + "the Sentinels and the nodes. With them, the old master would lose writes at a restart.");
+        site.Report("Run migrate to move in again, or migrate --abort to detach the cluster.");
+    }
+
+    public static void ReportDownReplicas(MigrationSite site, Survey survey)
+    {
+        foreach (RemoteServer replica in survey.OldReplicas(site).Where(one => !survey.IsUp(one)))
+            site.Warn($"the old replica {replica} is down. If it returns with replica-priority 0, raise that by hand");
+    }
+
+    private static string Words(string address) => string.Join(' ', RemoteServer.Words(address));
 
     private static string Nodes(MigrationSite site) => string.Join(", ", site.Cluster.FindNodes());
 
@@ -110,13 +146,18 @@ internal static class Advice
             _ => "The cluster may have accepted writes.",
         };
         string sentinels = named.Length > 0 ? $" The Sentinels name {named}." : "";
+
+        // REPLICAOF erases a server. One that has not followed the cluster may have data that exists nowhere else.
+        bool mayFollow =
+            SourceChecks.HasFollowed(survey.Source, survey.Leader) || site.Source.Info("keyspace").Keys == 0;
+        string source = Words(site.Source.Address);
+        string keepCluster = mayFollow ? $"send {site.Source} REPLICAOF {Words(site.Cluster.FindAnnouncedLeader())}"
+            : $"stop the old servers, and connect the applications to {Nodes(site)}";
         return $"""
             {site.Source} and the cluster are both masters. {writes}{sentinels}
             Choose whose data shall count, and then run this command again. The other's own writes are lost.
-              To keep the old data, send the cluster CONFIG SET replica-priority 0 and REPLICAOF {Words(site.Source)}
-              To keep the cluster's data, send {site.Source} REPLICAOF {Words(site.Cluster.Leader)}
+              To keep the old data, send the cluster CONFIG SET replica-priority 0 and REPLICAOF {source}
+              To keep the cluster's data, {keepCluster}
             """;
-
-        static string Words(RemoteServer server) => string.Join(' ', RemoteServer.Words(server.Address));
     }
 }

@@ -1,19 +1,16 @@
 namespace Redis.Server.Modules.RedisReplication.Migration;
 
 /// <summary>Prepares both sides for the <see cref="HandOver"/>, and undoes the preparations if that fails.</summary>
-internal sealed class CutOver(MigrationSite site, DataCopy copy, OldServerOptions options)
+internal sealed class CutOver(MigrationSite site, DataCopy copy)
 {
     private const int MaxAttempts = 3;
-    private const string DownAfter = "down-after-milliseconds";
 
-    // A paused master does not answer its Sentinels. If they began a failover before the tool has aborted its own, the
-    // old master would accept writes beside the cluster.
-    private static readonly long MinDownAfter = (long)HandOver.LongestPause.TotalMilliseconds + 1000;
-
-    // The Sentinels whose value was lower, and that value.
-    private readonly List<(RemoteServer Sentinel, long DownAfter)> _slowed = [];
+    // The old servers that this run has begun to prepare.
+    private IReadOnlyList<RemoteServer> _prepared = [];
 
     private TargetCluster Cluster => site.Cluster;
+
+    private OldServerOptions Options => site.OldOptions;
 
     /// <summary>Returns once the cluster is the master, and the Sentinels name it.</summary>
     public void Run()
@@ -38,13 +35,8 @@ internal sealed class CutOver(MigrationSite site, DataCopy copy, OldServerOption
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
-            site.Try("the old servers may still have replica-priority 0", Undo);
+            site.Try(Advice.PrioritiesRemain, Undo);
             throw;
-        }
-        finally
-        {
-            foreach ((RemoteServer sentinel, long value) in _slowed)
-                site.Try($"{DownAfter} was {value}, and is not restored", () => SetDownAfter(sentinel, value));
         }
     }
 
@@ -59,7 +51,11 @@ internal sealed class CutOver(MigrationSite site, DataCopy copy, OldServerOption
         if (SourceChecks.FindLimitBelow(survey.Leader, survey.Leader.Number("used_memory")) is { } limit)
             throw new IOException(limit);
 
-        options.PrepareSource();
+        if (!survey.Leader.Fields.ContainsKey(InfoFields.SourceId))
+            throw new IOException("the leader could not void its promotion: upgrade the nodes to this release");
+
+        _prepared = survey.OldServers(site);
+        Options.PrepareSource();
         if (site.Sentinels is not null)
             PrepareSentinels(survey);
 
@@ -75,19 +71,14 @@ internal sealed class CutOver(MigrationSite site, DataCopy copy, OldServerOption
     private void PrepareSentinels(Survey survey)
     {
         Cluster.SetEligible(true);
-        options.Disqualify(site.Source);
-        foreach (RemoteServer replica in survey.OldReplicas(site).Where(survey.IsUp))
+        foreach (RemoteServer server in _prepared)
         {
-            options.Disqualify(replica);
-            site.Rewrite(replica);
+            Options.Disqualify(server);
+            site.Rewrite(server);
         }
 
-        foreach (SentinelView view in survey.Sentinels.Where(view => view.Master.Number(DownAfter) < MinDownAfter))
-        {
-            _slowed.Add((view.Sentinel, view.Master.Number(DownAfter)));
-            site.Report($"raising {DownAfter} of {view.Sentinel} from {_slowed[^1].DownAfter} during the cut-over");
-            SetDownAfter(view.Sentinel, MinDownAfter);
-        }
+        foreach (SentinelView view in survey.Sentinels)
+            Options.RaiseDownAfter(view);
     }
 
     /// <summary>Why the hand-over must wait, or null.</summary>
@@ -105,7 +96,9 @@ internal sealed class CutOver(MigrationSite site, DataCopy copy, OldServerOption
         }
 
         site.Context.Progress?.Show("waiting for the Sentinels");
-        return survey.Sentinels.Select(view => FindObstacle(view, leader)).FirstOrDefault(one => one is not null)
+        string? silence = null;
+        IReadOnlyList<SentinelView> views = site.Sentinels?.Query(onFailure: failure => silence = failure) ?? [];
+        return silence ?? views.Select(view => FindObstacle(view, leader)).FirstOrDefault(one => one is not null)
             ?? FindLoginFailure(leader);
     }
 
@@ -140,19 +133,39 @@ internal sealed class CutOver(MigrationSite site, DataCopy copy, OldServerOption
         return failure is null ? null : $"{site.Source} could not follow {target}: {failure}";
     }
 
-    private void SetDownAfter(RemoteServer sentinel, long milliseconds) =>
-        sentinel.Require("SENTINEL", "SET", site.Sentinels!.Name, DownAfter, $"{milliseconds}");
-
-    /// <summary>Lets the old servers fail over among themselves again, unless the cluster has been promoted.</summary>
+    /// <summary>Lets the old servers fail over among themselves again, unless clients use the cluster.</summary>
     private void Undo()
     {
-        if (!options.HasChanges || !Cluster.Refresh().IsReplica)
+        if (_prepared.Count == 0)
             return;
 
-        options.Undo();
-        if (site.Sentinels is not null)
-            Cluster.SetEligible(false);
+        if (HasClusterTakenOver())
+        {
+            Options.RestoreDownAfter();
+            return;
+        }
+
+        // While the old master does not answer, the cluster is the best that the Sentinels can choose.
+        if (!Options.Restore(_prepared))
+            throw new IOException("an old server does not answer");
 
         site.Report($"{site.Source} is still the master, and the old servers have their options back");
+        if (site.Sentinels is not null)
+            site.Try("the Sentinels may still promote the cluster", () => Cluster.SetEligible(false));
+    }
+
+    private bool HasClusterTakenOver()
+    {
+        if (site.QueryAnsweringSentinels().Any(view => Cluster.Includes(view.Named)))
+            return true;
+
+        try
+        {
+            return site.Source.Info("replication").IsReplica;
+        }
+        catch (IOException)
+        {
+            return !Cluster.Refresh().IsReplica;
+        }
     }
 }

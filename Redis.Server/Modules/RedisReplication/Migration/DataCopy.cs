@@ -26,10 +26,7 @@ internal sealed class DataCopy(MigrationSite site, ReplicaLogin login)
         // Sentinels must neither promote a cluster that lacks the data, nor send readers to it.
         bool hasData = follows && survey.Leader.IsLinkUp;
         if (site.Sentinels is not null && !hasData)
-        {
-            Cluster.SetEligible(false);
-            Cluster.SetAnnounced(false);
-        }
+            Cluster.Withdraw();
 
         if (!follows || survey.Leader.Field("master_refusal").Length > 0)
             Cluster.Require(["REPLICAOF", .. RemoteServer.Words(site.Source.Address)]);
@@ -41,10 +38,13 @@ internal sealed class DataCopy(MigrationSite site, ReplicaLogin login)
     public void Complete()
     {
         CatchUp();
-        if (site.Sentinels is not null)
-            Cluster.SetAnnounced(true);
+        if (site.Sentinels is not null || Cluster.IsWithdrawn)
+            Cluster.Announce();
 
-        site.Report($"the cluster has copied the data, and gets every write (keys: {Survey.KeysOf(Cluster.Latest)})");
+        RaftInfo leader = Cluster.Latest;
+        site.Report($"the cluster has copied the data, and gets every write (keys: {Survey.KeysOf(leader)})");
+        if (SourceChecks.FindEvictions(leader, leader.Number("used_memory")) is { } evictions)
+            site.Warn(evictions);
     }
 
     /// <summary>Returns once the cluster lags by less than <see cref="MaxLag"/>, or follows no more.</summary>

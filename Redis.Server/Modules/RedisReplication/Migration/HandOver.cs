@@ -4,22 +4,34 @@ using Redis.Server.Tools.Subcommands;
 namespace Redis.Server.Modules.RedisReplication.Migration;
 
 /// <summary>
-/// The seconds in which applications cannot write. With FAILOVER, the old master pauses its writes, waits until the
-/// cluster has them all, and becomes its replica. Its PSYNC promotes the cluster. The Sentinels are switched next.
+/// The seconds in which applications cannot write. With FAILOVER, the old master waits until the cluster has all
+/// writes, and becomes its replica. Its PSYNC promotes the cluster. The Sentinels are switched next.
 /// </summary>
-/// <remarks>No signal interrupts this, because stopping half-way would leave the clients without a master.</remarks>
+/// <remarks>
+/// If the reply to that PSYNC is lost, the old master is a master again beside the promoted cluster. So the tool holds
+/// a pause of its own, and ends it only when the old master is a replica, or the cluster can no longer be promoted.
+/// No signal interrupts this, because stopping half-way would leave the clients without a master.
+/// </remarks>
 internal sealed class HandOver(MigrationSite given)
 {
     // FAILOVER's own timeout covers only the wait for the cluster's offset, and not the connection that follows.
     private static readonly TimeSpan OffsetTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan AbortAfter = TimeSpan.FromSeconds(3.5);
-    private static readonly TimeSpan LastLookTimeout = TimeSpan.FromSeconds(0.5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
-    private readonly MigrationSite _site = given with { Stop = CancellationToken.None };
+    // If the tool is killed, the first pause may safely end by itself. The second waits for the next run.
+    private static readonly string[] PauseBeforeFailover = ["CLIENT", "PAUSE", "10000", "WRITE"];
+    private static readonly string[] PauseUntilSettled = ["CLIENT", "PAUSE", "3600000", "WRITE"];
+    private static readonly string[] Unpause = ["CLIENT", "UNPAUSE"];
 
-    /// <summary>After this time, the old master's writes are no longer paused.</summary>
-    public static TimeSpan LongestPause => AbortAfter + LastLookTimeout;
+    // Like a Sentinel, the tool closes the clients as the role changes, before they can get UNBLOCKED or READONLY.
+    private static readonly string[] CloseClients = ["CLIENT", "KILL", "TYPE", "normal"];
+
+    private readonly MigrationSite _site = given with { Stop = CancellationToken.None };
+    private readonly OldServerOptions _options = given.OldOptions;
+
+    // The old master keeps this replication id unless it tries to promote the cluster. Null if another run has begun.
+    private string? _formerId;
 
     /// <summary>Whether the FAILOVER hung, and was aborted.</summary>
     public bool HasAborted { get; private set; }
@@ -33,30 +45,45 @@ internal sealed class HandOver(MigrationSite given)
     public bool Try(string target) => ToolContext.RunToEnd(() =>
     {
         _site.Report($"{Source} hands over to {target}");
-        _site.Try("the hand-over has not begun", () => Source.Require(
-            ["FAILOVER", "TO", .. RemoteServer.Words(target), "TIMEOUT", $"{OffsetTimeout.TotalMilliseconds:0}"]));
+        _site.Try("the hand-over has not begun", () => Begin(target));
         return Complete();
     });
 
     /// <summary>Like <see cref="Try"/>, for a hand-over that has begun earlier.</summary>
     public bool Resume() => ToolContext.RunToEnd(Complete);
 
-    /// <summary>Ends a FAILOVER that an earlier run has left behind. That needs no node and no Sentinel.</summary>
+    /// <summary>Ends a pause or a FAILOVER that an earlier run has left behind.</summary>
     public void EndPause()
     {
-        if (!Source.Info("replication").IsHandingOver)
+        if (!Source.Info("replication").IsHandingOver && !_options.IsSourceSilenced)
             return;
 
         ToolContext.RunToEnd(() =>
         {
-            _site.Report($"{Source} is in a FAILOVER, with its writes paused");
-            return AwaitOutcome();
+            _site.Report($"{Source} is in a FAILOVER, and its writes may be paused");
+            return Settle();
         });
+    }
+
+    private void Begin(string target)
+    {
+        _formerId = Source.Info("replication").Field("master_replid");
+        _options.SilenceSource();
+        Source.Require(PauseBeforeFailover);
+
+        // With equal offsets, the role changes before a closed client can connect again.
+        _site.WaitUntilClear(OffsetTimeout,
+            () => Source.Info("replication").HasSentAllTo(target) ? null : "the cluster has not caught up");
+        if (Cluster.Peek(OffsetTimeout) is not { IsLeader: true })
+            throw new IOException($"{Cluster.Leader} does not answer as the leader");
+
+        Source.Transact(PauseUntilSettled, CloseClients,
+            ["FAILOVER", "TO", .. RemoteServer.Words(target), "TIMEOUT", $"{OffsetTimeout.TotalMilliseconds:0}"]);
     }
 
     private bool Complete()
     {
-        RaftInfo source = AwaitOutcome();
+        RaftInfo source = Settle();
         if (!source.IsReplica || !Cluster.Includes(source.Master))
         {
             _site.Report($"{Source} has not handed over");
@@ -71,35 +98,53 @@ internal sealed class HandOver(MigrationSite given)
         return true;
     }
 
-    /// <summary>Returns the old master's INFO once its FAILOVER has ended, and ends one that takes too long.</summary>
-    private RaftInfo AwaitOutcome()
+    /// <summary>Returns the old master's INFO once the pause has ended.</summary>
+    private RaftInfo Settle()
     {
-        RaftInfo? source = null;
         long start = Platform.Timestamp;
         try
         {
-            _site.WaitUntilClear(MigrationSite.SentinelTimeout, () =>
-            {
-                try
-                {
-                    source = Poll(start);
-                    return source.IsHandingOver ? "it does not end" : null;
-                }
-                catch (IOException exception)
-                {
-                    return exception.Message;
-                }
-            });
-            return source!;
+            _site.WaitDespiteFailures(MigrationSite.SentinelTimeout, () => TryUnpause(start));
         }
         catch (IOException exception)
         {
-            throw new IOException($"the writes of {Source} may still be paused. If its INFO shows a failover, send it "
-                + $"FAILOVER ABORT. Then run this command again. The cause: {exception.Message}", exception);
+            throw new IOException(Advice.StillPaused(_site, exception), exception);
         }
+
+        return Source.Info("replication");
     }
 
-    private RaftInfo Poll(long start)
+    /// <summary>Returns why the writes must still wait, or null.</summary>
+    private string? TryUnpause(long start)
+    {
+        RaftInfo source = EndFailover(start);
+        if (source.IsHandingOver)
+            return "its FAILOVER does not end";
+        if (!_options.IsSourceSilenced)
+            return null;
+
+        // After a long pause, the Sentinels may have promoted the cluster too.
+        bool isInDoubt = source.Field("master_replid") != _formerId
+            || Platform.ElapsedSince(start) > OldServerOptions.MinDownAfter / 2;
+        if (!source.IsReplica && isInDoubt)
+        {
+            if (FindPendingPromotion(source) is { } obstacle)
+                return obstacle;
+
+            if (!Cluster.Refresh().IsReplica)
+                Demote();
+        }
+
+        if (Source.Info("replication").IsReplica)
+            Source.Transact(CloseClients, Unpause);
+        else
+            Source.Require(Unpause);
+
+        _options.EndSilence();
+        return null;
+    }
+
+    private RaftInfo EndFailover(long start)
     {
         RaftInfo source = Source.Info("replication");
         while (source.IsHandingOver && Platform.ElapsedSince(start) < AbortAfter)
@@ -111,34 +156,38 @@ internal sealed class HandOver(MigrationSite given)
         if (!source.IsHandingOver)
             return source;
 
-        if (IsPromotedAt(source))
-            Demote(source.Master);
-        else
-            HasAborted |= !Source.Call("FAILOVER", "ABORT").IsError;
-
+        // The operator may have sent this FAILOVER, without a pause.
+        _options.SilenceSource();
+        Source.Require(PauseUntilSettled);
+        HasAborted |= !Source.Call("FAILOVER", "ABORT").IsError;
         return Source.Info("replication");
     }
 
-    /// <summary>Whether the cluster has been promoted with all writes, so that only its reply is outstanding.</summary>
-    private bool IsPromotedAt(RaftInfo source) => Cluster.Peek(LastLookTimeout) is { } node
-        && node.Field("raft_source").Length == 0
-        && node.Field("raft_promoted_replid") == source.Field("master_replid")
-        && node.Number("raft_promoted_offset") == source.Number("master_repl_offset");
-
-    /// <summary>Turns the FAILOVER into a plain REPLICAOF, which a broken connection does not undo.</summary>
-    private void Demote(string leader)
+    /// <summary>Asks whichever node leads now, and has it void a promotion that may still be on its way.</summary>
+    private string? FindPendingPromotion(RaftInfo source)
     {
-        // If the FAILOVER aborts by itself meanwhile, this pause keeps out the writes that REPLICAOF would discard.
-        Source.Require("CLIENT", "PAUSE", $"{Source.Timeout.TotalMilliseconds * 4:0}", "WRITE");
-        try
+        RaftInfo leader = Cluster.Refresh();
+        if (!leader.IsReplica)
+            return null;
+
+        string formerId = source.Field("master_replid2");
+        if (leader.Fields.GetValueOrDefault(InfoFields.SourceId, formerId) == formerId)
         {
-            string[] follow = ["REPLICAOF", .. RemoteServer.Words(leader)];
-            if (Source.Info("replication").IsHandingOver)
-                Source.CallInOrder([["MULTI"], ["FAILOVER", "ABORT"], follow, ["EXEC"]]);
+            Cluster.Require("REPLCONF", Promoter.VoidOption, $"{formerId}:{source.Field("master_replid")}");
+            return "the cluster has not voided its promotion";
         }
-        finally
-        {
-            Source.Call("CLIENT", "UNPAUSE");
-        }
+
+        return _site.QueryAnsweringSentinels().Any(view => view.IsFailingOver) ? "a Sentinel is in a failover" : null;
+    }
+
+    /// <summary>Makes the old master a replica, unless it has written anything since the cluster's promotion.</summary>
+    private void Demote()
+    {
+        Source.Require(PauseUntilSettled); // an earlier run's pause may have ended
+        if (!SourceChecks.StandsAtPromotion(Source.Info("replication"), Cluster.Latest))
+            return;
+
+        _options.PrepareSource(); // a failed run has undone that
+        Source.Transact(["REPLICAOF", .. RemoteServer.Words(Cluster.FindAnnouncedLeader())], CloseClients);
     }
 }

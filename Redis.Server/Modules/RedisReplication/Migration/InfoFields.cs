@@ -6,6 +6,9 @@ namespace Redis.Server.Modules.RedisReplication.Migration;
 /// <summary>Reads the fields of INFO that Redis and the nodes have in common.</summary>
 internal static class InfoFields
 {
+    /// <summary>The replication id under which the cluster follows its source. Release 0.15.0 lacks it.</summary>
+    public const string SourceId = "raft_source_replid";
+
     extension(RaftInfo info)
     {
         public bool IsReplica => info.Field("role") == "slave";
@@ -23,8 +26,17 @@ internal static class InfoFields
 
         public long Keys => info.Numbered("db").Sum(row => ParseNumber(Parts(row.Value)["keys"]));
 
-        /// <summary>The highest number of a database that has keys.</summary>
-        public long LastDatabase => info.Numbered("db").Select(row => row.Number).DefaultIfEmpty().Max();
+        public bool HasOnlyExpiringKeys =>
+            info.Numbered("db").Select(row => Parts(row.Value)).All(parts => parts["expires"] == parts["keys"]);
+
+        /// <summary>The numbers of the databases that have keys.</summary>
+        public IEnumerable<long> Databases => info.Numbered("db").Select(row => row.Number);
+
+        public long LastDatabase => info.Databases.DefaultIfEmpty().Max();
+
+        /// <summary>Whether this replica has acknowledged the server's offset.</summary>
+        public bool HasSentAllTo(string replica) => info.Numbered("slave").Select(row => Parts(row.Value)).Any(parts =>
+            $"{parts["ip"]}:{parts["port"]}" == replica && parts["offset"] == info.Field("master_repl_offset"));
 
         private IEnumerable<(long Number, string Value)> Numbered(string prefix) => info.Fields
             .Where(row => row.Key.StartsWith(prefix, StringComparison.Ordinal))

@@ -33,7 +33,10 @@ internal sealed class MigrateCommand(SubcommandSyntax syntax)
         syntax.Flag("--no-rewrite", "Do without CONFIG REWRITE. The old servers must then not restart.");
 
     private readonly Lazy<bool> _finish =
-        syntax.Flag("--finish", "Confirm that the old servers are stopped, and have the Sentinels forget them.");
+        syntax.Flag("--finish", "Confirm that the old servers are stopped, and remove what remains of them.");
+
+    private readonly Lazy<bool> _abort = syntax.Flag("--abort", "Before the cut-over, end the migration.");
+    private readonly Lazy<bool> _back = syntax.Flag("--back", "After the cut-over, return to the old master.");
 
     private readonly (Lazy<NodeAccess> Access, Lazy<TlsArguments> Tls) _connection = syntax.ConnectionAndTls();
 
@@ -41,12 +44,15 @@ internal sealed class MigrateCommand(SubcommandSyntax syntax)
         new("migrate", "Moves a running Redis or Valkey into the cluster.", syntax =>
         {
             MigrateCommand command = new(syntax);
-            syntax.Describe("The exit code is 0 once the cluster is the master.");
+            syntax.Describe("The exit code is 0 once the intended side is the master.");
             syntax.Handle(context => context.RunUntilSignal(stop => command.Run(context, stop)));
         });
 
     private int Run(ToolContext context, CancellationToken stop)
     {
+        if (new[] { _finish, _abort, _back }.Count(flag => flag.Value) > 1)
+            throw syntax.Invalid("--finish, --abort and --back exclude each other");
+
         MigrationOptions options = new(_dryRun.Value, _yes.Value, _replace.Value, Rewrites: !_noRewrite.Value);
         RemoteServer source = OldServer("--from", _from.Value!, _fromUser.Value, SourceVariable);
         SentinelGroup? sentinels = (_sentinel.Value, _masterName.Value) switch
@@ -62,6 +68,10 @@ internal sealed class MigrateCommand(SubcommandSyntax syntax)
         {
             if (_finish.Value)
                 new Retirement(site).Run();
+            else if (_abort.Value)
+                new Abandonment(site).Run();
+            else if (_back.Value)
+                new WayBack(site).Run();
             else
                 new MigrationRun(site).Run();
 
@@ -90,6 +100,7 @@ internal sealed class MigrateCommand(SubcommandSyntax syntax)
         return new RemoteServer(address, access)
         {
             LoginAdvice = $"For a password set {variable}, and for a user add {option}-user",
+            TlsAdvice = _fromTls.Value ? "" : "If it uses TLS, add --from-tls",
         };
     }
 }

@@ -7,19 +7,10 @@ internal sealed class MigrationRun(MigrationSite site)
 
     private TargetCluster Cluster => site.Cluster;
 
-    private CommandTable Commands => field ??= site.Context.SnapshotCheck.CreateState().Table;
-
-    private UserCopy Users => field ??= new(site, Commands);
-
-    private OldServerOptions OldOptions => field ??= new(site, Users);
-
     /// <exception cref="IOException">The cluster has not become the master, or a later step has failed.</exception>
     public void Run()
     {
-        if (!site.Options.IsDryRun)
-            new HandOver(site).EndPause();
-
-        Survey survey = Survey.Take(site);
+        Survey survey = Survey.Begin(site);
         bool hasBegun = survey.Stage is MigrationStage.HandingOver or MigrationStage.HandedOver;
         if (hasBegun && site.Options.IsDryRun)
         {
@@ -40,7 +31,7 @@ internal sealed class MigrationRun(MigrationSite site)
     private bool Move(Survey survey)
     {
         Advice.Expect(site, survey, MigrationStage.NotStarted, MigrationStage.Occupied, MigrationStage.Following);
-        MigrationPlan plan = new Preflight(site, survey, Users, Commands).Run();
+        MigrationPlan plan = new Preflight(site, survey).Run();
         if (plan.NodeLogin is null)
             throw new IOException($"{site.Source} allows no replica. {Advice.StepsWithFile}");
 
@@ -58,15 +49,24 @@ internal sealed class MigrationRun(MigrationSite site)
 
         site.Report("the checks have passed");
         site.Stop.ThrowIfCancellationRequested();
-        Users.Run();
+        site.Users.Run();
+
+        // The checks take a while, and the copy deletes the cluster's data.
+        Advice.Expect(site, Survey.Take(site), survey.Stage);
         DataCopy copy = new(site, plan.NodeLogin);
         copy.Start(survey);
         copy.Complete();
+        KeySample sample = new(site, isClusterMaster: false, copy.CatchUp);
         if (plan.ManualReason is not null)
+        {
+            site.Try("the comparison of both sides has not passed", sample.Compare);
             throw new IOException($"{plan.ManualReason}. {Advice.StepsByHand(site)}");
+        }
 
-        Confirm();
-        new CutOver(site, copy, OldOptions).Run();
+        sample.Compare();
+        site.Confirm("migrate", site.Sentinels is not null ? ""
+            : $"Clients of {site.Source} then get READONLY until you connect them to the cluster.");
+        new CutOver(site, copy).Run();
         return true;
     }
 
@@ -75,34 +75,13 @@ internal sealed class MigrationRun(MigrationSite site)
     {
         try
         {
-            foreach (RemoteServer server in OldServers(survey))
+            foreach (RemoteServer server in survey.OldServers(site))
                 site.Rewrite(server);
         }
         catch (IOException exception)
         {
             throw new IOException($"{RemoteServer.Describe(exception).TrimEnd('.')}. {Advice.NoRewrite}", exception);
         }
-    }
-
-    /// <summary>Without Sentinels nothing promotes the old replicas, so they stay behind the old master.</summary>
-    private IEnumerable<RemoteServer> OldServers(Survey survey) =>
-        site.Sentinels is null ? [site.Source] : [site.Source, .. survey.OldReplicas(site).Where(survey.IsUp)];
-
-    private void Confirm()
-    {
-        if (site.Options.IsConfirmed)
-            return;
-
-        site.Report(site.Sentinels is null
-            ? $"After the cut-over, clients of {site.Source} get READONLY until you connect them to the cluster."
-            : "The cut-over pauses the writes for a few seconds.");
-        site.Context.Output.Write("Type \"migrate\" to go on: ");
-        site.Context.Output.Flush();
-
-        // Reading the terminal cannot be cancelled, but waiting for it can.
-        string? answer = Task.Run(site.Context.Input.ReadLine).WaitAsync(site.Stop).GetAwaiter().GetResult();
-        if (answer?.Trim() != "migrate")
-            throw new IOException($"the cut-over was not confirmed. The cluster keeps following {site.Source}");
     }
 
     /// <summary>The old servers stay replicas, as the way back. Applications no longer depend on any of this.</summary>
@@ -112,11 +91,12 @@ internal sealed class MigrationRun(MigrationSite site)
         Advice.Expect(site, survey, MigrationStage.HandedOver);
 
         // It is prepared already, unless it has restarted, or the operator has made it a replica.
-        site.Try($"{site.Source} may be unable to log in", OldOptions.PrepareSource);
-        string master = survey.Sentinels.Select(view => view.Named)
-            .FirstOrDefault(Cluster.IsLeaderAt, Cluster.Leader.Address);
+        site.Try($"{site.Source} may be unable to log in", site.OldOptions.PrepareSource);
+        site.OldOptions.RestoreDownAfter();
+        string master = survey.Sentinels.Select(view => view.Named).FirstOrDefault(Cluster.IsLeaderAt)
+            ?? Cluster.FindAnnouncedLeader();
         bool areReady = true;
-        foreach (RemoteServer server in OldServers(survey))
+        foreach (RemoteServer server in survey.OldServers(site))
             areReady &= site.Try($"{server} is not ready as the way back", () => Repoint(server, master));
 
         site.Report(areReady ? "the old servers are replicas of the cluster" : "run this command again to check them");
@@ -125,7 +105,7 @@ internal sealed class MigrationRun(MigrationSite site)
     private void Repoint(RemoteServer server, string master)
     {
         if (site.Sentinels is not null)
-            OldOptions.Disqualify(server);
+            site.OldOptions.Disqualify(server);
 
         if (server.Info("replication") is not { IsLinkUp: true } info || !Cluster.Includes(info.Master))
             server.Require(["REPLICAOF", .. RemoteServer.Words(master)]);

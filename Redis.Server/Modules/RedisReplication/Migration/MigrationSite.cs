@@ -16,6 +16,12 @@ internal sealed record MigrationSite(RemoteServer Source, SentinelGroup? Sentine
 
     public bool SourceUsesTls => Source.Access.Tls is not null;
 
+    public CommandTable Commands => field ??= Context.SnapshotCheck.CreateState().Table;
+
+    public UserCopy Users => field ??= new(this);
+
+    public OldServerOptions OldOptions => field ??= new(this);
+
     private string SourceRunId => field ??= QueryRunId();
 
     public void Report(string line) => Context.Report(line);
@@ -23,6 +29,39 @@ internal sealed record MigrationSite(RemoteServer Source, SentinelGroup? Sentine
     public void Warn(string text) => Context.Report($"warning: {text}");
 
     public IReadOnlyList<SentinelView> QuerySentinels() => Sentinels?.Query() ?? [];
+
+    /// <summary>For a step that must go on even if no Sentinel answers.</summary>
+    public IReadOnlyList<SentinelView> QueryAnsweringSentinels()
+    {
+        IReadOnlyList<SentinelView> views = [];
+        Try("the Sentinels could not be asked", () => views = QuerySentinels());
+        return views;
+    }
+
+    /// <summary>Whether Sentinels that the user has not named monitor a server; null if it refuses to say.</summary>
+    public bool? HasUnnamedSentinels(RemoteServer.Caller call)
+    {
+        if (Sentinels is not null)
+            return false;
+
+        return call("PUBSUB", "NUMSUB", SentinelGroup.HelloChannel).Items is [_, var count] ? count.Text != "0" : null;
+    }
+
+    /// <summary>Asks the user to type a word, unless --yes is given.</summary>
+    public void Confirm(string word, string consequence)
+    {
+        if (Options.IsConfirmed)
+            return;
+
+        Report($"The cut-over pauses the writes for a few seconds. {consequence}".TrimEnd());
+        Context.Output.Write($"Type \"{word}\" to go on: ");
+        Context.Output.Flush();
+
+        // Reading the terminal cannot be cancelled, but waiting for it can.
+        string? answer = Task.Run(Context.Input.ReadLine).WaitAsync(Stop).GetAwaiter().GetResult();
+        if (answer?.Trim() != word)
+            throw new IOException("the cut-over was not confirmed, so the master stays the same");
+    }
 
     /// <summary>The Sentinels may know the old master by another address than the user does.</summary>
     public bool IsSource(WatchedServer server) => RemoteServer.AreSame(server.Address, Source.Address)
@@ -63,6 +102,19 @@ internal sealed record MigrationSite(RemoteServer Source, SentinelGroup? Sentine
             Pause();
         }
     }
+
+    /// <summary>Like <see cref="WaitUntilClear"/>, but a failure is only another obstacle.</summary>
+    public void WaitDespiteFailures(TimeSpan limit, Func<string?> findObstacle) => WaitUntilClear(limit, () =>
+    {
+        try
+        {
+            return findObstacle();
+        }
+        catch (IOException exception)
+        {
+            return RemoteServer.Describe(exception);
+        }
+    });
 
     /// <summary>Waits between two polls, and throws if the user has stopped the tool.</summary>
     public void Pause()

@@ -17,10 +17,13 @@ internal enum ClusterRole
     Empty,
     HasData,
 
-    /// <summary>It has copied a Redis, and then become a master. It may have writes that exist nowhere else.</summary>
+    /// <summary>It has copied this Redis, and then become a master. It may have writes that exist only there.</summary>
     Promoted,
     FollowsSource,
     FollowsAnother,
+
+    /// <summary>It is read-only for the way back (<see cref="Fence"/>).</summary>
+    Fenced,
 }
 
 /// <summary>Whom the Sentinels name as the master.</summary>
@@ -46,6 +49,9 @@ internal enum MigrationStage
 
     /// <summary>The cluster is the master. The Sentinels and the old replicas may not know that yet.</summary>
     HandedOver,
+
+    /// <summary>The cluster accepts no writes, and the old master has not taken over completely.</summary>
+    GoingBack,
     TwoMasters,
 
     /// <summary>Each side follows the other.</summary>
@@ -64,13 +70,14 @@ internal static class MigrationStages
             (SourceRole.HandingOver, _, _) => MigrationStage.HandingOver,
             (SourceRole.FollowsAnother, _, _) => MigrationStage.SourceIsReplica,
             (_, _, SentinelChoice.Another) => MigrationStage.SentinelsDisagree,
+            (_, ClusterRole.Fenced, _) => MigrationStage.GoingBack,
             (SourceRole.FollowsCluster, ClusterRole.FollowsSource, _) => MigrationStage.NoMaster,
             (SourceRole.FollowsCluster, ClusterRole.FollowsAnother, _) => MigrationStage.SourceIsReplica,
             (SourceRole.FollowsCluster, _, _) => MigrationStage.HandedOver,
 
             // In the remaining rows, the source is a master.
-            (_, ClusterRole.FollowsSource or ClusterRole.FollowsAnother, SentinelChoice.Cluster) =>
-                MigrationStage.SentinelsDisagree,
+            (_, ClusterRole.FollowsSource, SentinelChoice.Cluster) => MigrationStage.GoingBack,
+            (_, ClusterRole.FollowsAnother, SentinelChoice.Cluster) => MigrationStage.SentinelsDisagree,
             (_, _, SentinelChoice.Cluster) => MigrationStage.TwoMasters,
             (_, ClusterRole.Promoted, _) => MigrationStage.TwoMasters,
             (_, ClusterRole.FollowsSource, _) => MigrationStage.Following,

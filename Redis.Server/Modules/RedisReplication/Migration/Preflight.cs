@@ -8,35 +8,45 @@ namespace Redis.Server.Modules.RedisReplication.Migration;
 internal sealed record MigrationPlan(ReplicaLogin? NodeLogin, string? ManualReason);
 
 /// <summary>Checks all that could make a migration fail, and reports all problems. It changes nothing.</summary>
-internal sealed class Preflight(MigrationSite site, Survey survey, UserCopy users, CommandTable commands)
+internal sealed class Preflight(MigrationSite site, Survey survey)
 {
     // From this group version on, the promotion is a log entry, which the leader's death cannot undo.
     private const int NeededGroupVersion = 14;
 
     // Applications notice if these differ.
-    private static readonly string[] VisibleOptions = ["maxmemory-policy", "notify-keyspace-events"];
+    private static readonly string[] VisibleOptions = ["maxmemory", "maxmemory-policy", "notify-keyspace-events"];
 
     private readonly RaftInfo _source = site.Source.Info("all");
+    private readonly RespReply _clients = site.Source.Call("CLIENT", "LIST");
     private bool _hasProblems;
 
     private RemoteServer Source => site.Source;
 
     private TargetCluster Cluster => site.Cluster;
 
-    private ReplicaLogin ToolLogin => new(Source.Access.User, Source.Access.Password);
+    private UserCopy Users => site.Users;
+
+    /// <summary>The fields of the connections of applications and Sentinels.</summary>
+    private IEnumerable<Dictionary<string, string>> Clients => _clients.Text.Split('\n')
+        .Select(line => InfoFields.Parts(line, ' '))
+        .Where(client => client.GetValueOrDefault("name") != ReportedRole.ToolName)
+        .Where(client => !client.GetValueOrDefault("flags", "").Contains('S', StringComparison.Ordinal));
 
     /// <exception cref="IOException">There are problems.</exception>
     public MigrationPlan Run()
     {
         site.Report($"{Source} is {SourceChecks.ProductOf(_source)}, with about "
             + $"{InfoText.HumanBytes(SourceChecks.DataBytes(_source))} of data");
-        CheckSource();
+        MigrationPlan plan = new(FindNodeLogin(), FindManualReason());
+        bool cutsOver = plan is { NodeLogin: not null, ManualReason: null };
+        CheckSource(cutsOver);
+        new FeatureChecks(site, _source).Run();
         CheckCluster();
+        CheckDatabases();
         CheckCapacity();
         ReportWhatIsLeftBehind();
-        users.ReportDifferences();
-        MigrationPlan plan = new(FindNodeLogin(), FindManualReason());
-        if (plan is { NodeLogin: not null, ManualReason: null })
+        Users.ReportDifferences();
+        if (cutsOver)
             CheckCutOver();
 
         if (_hasProblems)
@@ -51,7 +61,7 @@ internal sealed class Preflight(MigrationSite site, Survey survey, UserCopy user
         site.Report($"problem: {text}");
     }
 
-    private void CheckSource()
+    private void CheckSource(bool cutsOver)
     {
         string mode = _source.Field("redis_mode") + _source.Field("server_mode"); // Valkey has the second
         if (mode is "cluster" or "sentinel")
@@ -60,21 +70,16 @@ internal sealed class Preflight(MigrationSite site, Survey survey, UserCopy user
         if (Cluster.Includes(Source.Address))
             Problem($"{Source} is a node of this cluster");
 
-        bool isMonitored = Source.Call("PUBSUB", "NUMSUB", SentinelGroup.HelloChannel).Items is [_, { Text: not "0" }];
-        if (isMonitored && site.Sentinels is null)
-            Problem($"Sentinels monitor {Source}, and could undo the cut-over: add --sentinel and --master-name");
+        // A managed service may refuse the question, and its cut-over is left to the operator anyway.
+        Action<string> reportRefusal = cutsOver ? Problem : site.Warn;
+        bool? isMonitored = site.HasUnnamedSentinels(Source.Call);
+        if (isMonitored is null)
+            reportRefusal($"{Source} refuses PUBSUB NUMSUB, so Sentinels may monitor it and undo the cut-over");
+        else if (isMonitored.Value)
+            Problem(Advice.NameSentinels);
 
         if (SourceChecks.IsNewerThanKnown(_source))
             site.Warn("that release is newer than this server knows. The copy stops at data that it cannot load");
-
-        // Valkey lists its engine for scripts as a module.
-        string modules = string.Join(", ",
-            Source.Call("MODULE", "LIST").Items.Select(module => module.Items[1].Text).Except(["lua"]));
-        if (modules.Length > 0)
-            site.Warn($"the cluster lacks the modules {modules}. The copy stops at a key of their types");
-
-        if (string.Join(", ", SourceChecks.LackingCommands(_source, commands)) is { Length: > 0 } lacking)
-            site.Warn($"{Source} has run commands that the cluster lacks: {lacking}");
     }
 
     private void CheckCluster()
@@ -99,15 +104,34 @@ internal sealed class Preflight(MigrationSite site, Survey survey, UserCopy user
         foreach (RaftMember member in leader.Members.Where(member => !member.Answers))
             site.Warn($"the node {member.Address} is down");
 
-        if (_source.LastDatabase >= InfoFields.ParseNumber(Cluster.Option("databases")))
-            Problem($"{Source} uses database {_source.LastDatabase}: raise the cluster's option databases");
+        if (Users.FindObstacle() is { } obstacle)
+            Problem(obstacle);
+    }
+
+    /// <summary>A worker may wait in a database that has no keys.</summary>
+    private void CheckDatabases()
+    {
+        long ours = InfoFields.ParseNumber(Cluster.Option("databases"));
+        long last = Clients.Select(client => InfoFields.ParseNumber(client.GetValueOrDefault("db")))
+            .Append(_source.LastDatabase).Max();
+        long theirs = InfoFields.ParseNumber(Source.Option("databases"));
+        if (last >= ours)
+            Problem($"{Source} uses database {last}: raise the cluster's option databases");
+        else if (theirs > ours)
+            site.Warn($"{Source} has {theirs} databases, and the cluster only {ours}. Clients may select any of them");
+
+        if (_clients.IsError)
+            site.Warn($"{Source} refuses CLIENT LIST, so the databases of its clients could not be checked");
     }
 
     private void CheckCapacity()
     {
         // A copy that has begun is counted in the nodes' own figures, and the leader watches over it.
         if (survey.Stage == MigrationStage.Following)
+        {
+            CheckLimit(survey.Leader.Number("used_memory"));
             return;
+        }
 
         long bytes = SourceChecks.DataBytes(_source);
         foreach (RemoteServer node in Cluster.FindNodes())
@@ -122,8 +146,15 @@ internal sealed class Preflight(MigrationSite site, Survey survey, UserCopy user
                 site.Warn($"{node} has only {InfoText.HumanBytes(free)} of free disk space");
         }
 
-        if (SourceChecks.FindLimitBelow(survey.Leader, bytes) is { } limit)
+        CheckLimit(bytes);
+    }
+
+    private void CheckLimit(long bytes)
+    {
+        if (SourceChecks.FindLimitBelow(survey.Leader, bytes, _source) is { } limit)
             Problem(limit);
+        else if (SourceChecks.FindEvictions(survey.Leader, bytes) is { } evictions)
+            site.Warn(evictions);
     }
 
     private void ReportWhatIsLeftBehind()
@@ -134,20 +165,19 @@ internal sealed class Preflight(MigrationSite site, Survey survey, UserCopy user
         foreach (string name in VisibleOptions)
         {
             string ours = Cluster.Option(name);
-            if (Source.Option(name) is { } theirs && theirs != ours)
+            if (Source.Option(name) is not { } theirs)
+                site.Warn($"the option {name} could not be compared");
+            else if (theirs != ours)
                 site.Warn($"options are not copied: {name} is '{theirs}' there, and '{ours}' in the cluster");
         }
     }
 
-    /// <summary>Prefers the login that the nodes are configured with, and uses the tool's only if it must.</summary>
     private ReplicaLogin? FindNodeLogin()
     {
         if (Source.Call("COMMAND", "INFO", "psync").Items is [{ Items: [] }])
             return null;
 
-        ReplicaLogin? login = new[] { ReplicaLogin.Of(Cluster), ReplicaLogin.None, ToolLogin }.Distinct()
-            .FirstOrDefault(login => Source.RefusalOf(login) is null
-                && users.Old.FindDenied(login.EffectiveUser, "PSYNC ? -1", "REPLCONF ACK 0") is null);
+        ReplicaLogin? login = ReplicaLogin.FindForNodes(site);
         if (login is null)
         {
             Problem($"the nodes cannot log in at {Source} as replicas: set their masteruser and masterauth "
@@ -179,12 +209,7 @@ internal sealed class Preflight(MigrationSite site, Survey survey, UserCopy user
 
     private void CheckCutOver()
     {
-        string? denied = users.Old.FindDenied(ToolLogin.EffectiveUser, "CONFIG SET replica-priority 0",
-            "CONFIG REWRITE", "REPLICAOF host port", "CLIENT LIST", "CLIENT KILL TYPE normal", "CLIENT PAUSE 1");
-        if (denied is not null)
-            Problem($"{ToolLogin} may not send {denied} to {Source}");
-
-        CheckFile(Source);
+        CheckServer(Source, "CLIENT LIST", "CLIENT KILL TYPE type", "CLIENT PAUSE time", "CLIENT UNPAUSE", "SCAN 0");
         if (site.Sentinels is { } sentinels)
         {
             CheckSentinels(sentinels);
@@ -193,8 +218,12 @@ internal sealed class Preflight(MigrationSite site, Survey survey, UserCopy user
         }
     }
 
-    private void CheckFile(RemoteServer server)
+    private void CheckServer(RemoteServer server, params IEnumerable<string> requests)
     {
+        string[] rewrite = site.Options.Rewrites ? ["CONFIG REWRITE"] : [];
+        if (server.FindRefused(["CONFIG SET option value", "REPLICAOF host port", .. rewrite, .. requests]) is { } one)
+            Problem($"{ReplicaLogin.OfTool(site)} may not send {one} to {server}");
+
         if (site.Options.Rewrites && server.Info("server").Field("config_file").Length == 0)
             Problem($"{server} runs without a configuration file, so CONFIG REWRITE fails. {Advice.NoRewrite}");
     }
@@ -209,7 +238,7 @@ internal sealed class Preflight(MigrationSite site, Survey survey, UserCopy user
             if (view.Sentinel.Call("SENTINEL", "CKQUORUM", sentinels.Name) is { IsError: true } refusal)
                 Problem($"the Sentinel {view.Sentinel} answers: {refusal.Text}");
 
-            if (view.Master.Field("flags").Contains("failover_in_progress", StringComparison.Ordinal))
+            if (view.IsFailingOver)
                 Problem($"the Sentinel {view.Sentinel} is in a failover");
         }
     }
@@ -226,11 +255,11 @@ internal sealed class Preflight(MigrationSite site, Survey survey, UserCopy user
 
             try
             {
-                CheckFile(replica);
+                CheckServer(replica);
 
                 // Its login cannot simply be replaced, because it must work at the old master too.
                 ReplicaLogin login = ReplicaLogin.Of(replica);
-                if (!users.Planned.AdmitsReplica(login))
+                if (!Users.Planned.AdmitsReplica(login))
                     Problem($"{replica} could not follow the nodes as {login}. {Advice.ForUser(login.EffectiveUser)}");
             }
             catch (IOException exception)
@@ -243,14 +272,13 @@ internal sealed class Preflight(MigrationSite site, Survey survey, UserCopy user
     /// <summary>The Sentinels and their clients will connect to the nodes with the logins that they use now.</summary>
     private void CheckClientLogins()
     {
-        HashSet<string?> inUse = [.. Source.Call("CLIENT", "LIST").Text.Split('\n')
-            .Select(line => InfoFields.Parts(line, ' '))
-            .Where(client => client.GetValueOrDefault("name") != ReportedRole.ToolName)
-            .Where(client => !client.GetValueOrDefault("flags", "").Contains('S', StringComparison.Ordinal))
-            .Select(client => client.GetValueOrDefault("user"))];
-        foreach (ListedUser user in users.Old.All.Where(user => inUse.Contains(user.Name)))
+        if (Users.AreOldUnknown)
+            Problem($"{Source} refuses ACL LIST, so the logins of its clients and Sentinels cannot be checked");
+
+        HashSet<string?> inUse = [.. Clients.Select(client => client.GetValueOrDefault("user"))];
+        foreach (ListedUser user in Users.Old.All.Where(user => inUse.Contains(user.Name)))
         {
-            if (!users.Planned.AdmitsClientsOf(user))
+            if (!Users.Planned.AdmitsClientsOf(user))
                 Problem($"clients of the user {user.Name} could not log in at a node. {Advice.ForUser(user.Name)}");
         }
     }

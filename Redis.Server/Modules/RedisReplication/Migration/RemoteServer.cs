@@ -15,11 +15,17 @@ internal sealed record RemoteServer(string Address, NodeAccess Access)
     // An unknown command's error repeats the arguments, which may be passwords.
     private const string EchoOfArguments = ", with args beginning with";
 
+    /// <summary>Sends a request to a server, or to the cluster's leader.</summary>
+    public delegate RespReply Caller(params IReadOnlyList<string> words);
+
     /// <summary>The limit for connecting, and for each reply.</summary>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(5);
 
     /// <summary>What to tell the user if the login is refused.</summary>
     public string LoginAdvice { get; init; } = "";
+
+    /// <summary>What to tell the user if the server closes the connection without a reply.</summary>
+    public string TlsAdvice { get; init; } = "";
 
     /// <summary>The message of a failure, without the arguments of a refused command.</summary>
     public static string Describe(Exception failure) =>
@@ -57,10 +63,10 @@ internal sealed record RemoteServer(string Address, NodeAccess Access)
 
     /// <summary>Returns the reply, which may be an error. The request must be idempotent.</summary>
     /// <exception cref="IOException">The server does not answer, or refuses the login.</exception>
-    public RespReply Call(params IReadOnlyList<string> words) => CallInOrder([words]);
+    public RespReply Call(params IReadOnlyList<string> words) => CallAll([words])[0];
 
-    /// <summary>Sends several requests on one connection, and returns the last reply.</summary>
-    public RespReply CallInOrder(IReadOnlyList<IReadOnlyList<string>> requests)
+    /// <summary>Sends several requests at once, and returns their replies.</summary>
+    public IReadOnlyList<RespReply> CallAll(IReadOnlyList<IReadOnlyList<string>> requests)
     {
         for (int attempt = 1; ; attempt++)
         {
@@ -76,13 +82,37 @@ internal sealed record RemoteServer(string Address, NodeAccess Access)
             catch (IOException exception) when (exception is not NodeRefusalException)
             {
                 // Only a quick failure is retried, which may be a Sentinel's CLIENT KILL.
-                if (attempt == 1 && Platform.ElapsedSince(start) < Timeout / 2)
+                bool isQuick = Platform.ElapsedSince(start) < Timeout / 2;
+                if (attempt == 1 && isQuick)
                     continue;
 
-                bool namesServer = exception.Message.Contains(Address, StringComparison.Ordinal);
-                throw new IOException(namesServer ? exception.Message : $"{Address}: {exception.Message}", exception);
+                // Only a failure to connect names the server.
+                if (exception.Message.Contains(Address, StringComparison.Ordinal))
+                    throw;
+
+                string advice = isQuick && TlsAdvice.Length > 0 ? $". {TlsAdvice}" : "";
+                throw new IOException($"{Address}: {exception.Message.TrimEnd('.')}{advice}", exception);
             }
         }
+    }
+
+    /// <summary>Runs requests between MULTI and EXEC, and throws if any of them fails.</summary>
+    public void Transact(params IReadOnlyList<string[]> requests)
+    {
+        IReadOnlyList<RespReply> replies = CallAll([["MULTI"], .. requests, ["EXEC"]]);
+        if (replies.Concat(replies[^1].Items).FirstOrDefault(reply => reply.IsError) is { } refusal)
+            throw new IOException($"{Address} answers: {refusal.Text}");
+    }
+
+    /// <summary>The first request that the server lacks or denies, or null. They are queued, and never run.</summary>
+    public string? FindRefused(params IEnumerable<string> requests)
+    {
+        if (CallAll([["MULTI"], ["EXEC"]]).Any(reply => reply.IsError))
+            return "MULTI and EXEC";
+
+        // A server above its maxmemory queues nothing, but checks that last.
+        return requests.FirstOrDefault(line => CallAll([["MULTI"], line.Split(' ')])[^1] is { IsError: true } reply
+            && !reply.Text.StartsWith("OOM", StringComparison.Ordinal));
     }
 
     /// <summary>Like <see cref="Call"/>, but throws if the reply is an error.</summary>
@@ -113,17 +143,20 @@ internal sealed record RemoteServer(string Address, NodeAccess Access)
 
     public override string ToString() => Address;
 
-    private RespReply Send(IReadOnlyList<IReadOnlyList<string>> requests)
+    private RespReply[] Send(IReadOnlyList<IReadOnlyList<string>> requests)
     {
         (string host, int port) = HostPort.Parse(Address);
         using RespClient client = Access.Connect(host, port, Timeout);
 
         // The name tells the tool's connections from those of applications in CLIENT LIST.
-        RespReply reply = client.Call("CLIENT", "SETNAME", ReportedRole.ToolName);
-        foreach (IReadOnlyList<string> request in requests)
-            reply = client.Call(request);
+        client.Call("CLIENT", "SETNAME", ReportedRole.ToolName);
 
-        bool lacksLogin = reply.IsError && reply.Text.StartsWith("NOAUTH", StringComparison.Ordinal);
-        return lacksLogin ? throw new NodeRefusalException(Address, reply.Text) : reply;
+        // The first call sends all requests, and each call reads one reply.
+        byte[] all = [.. requests.SelectMany(request => RespClient.Request(request))];
+        RespReply[] replies = [.. requests.Select((_, i) => client.Call(all.AsMemory(0, i == 0 ? all.Length : 0)))];
+        if (replies is [{ IsError: true } first, ..] && first.Text.StartsWith("NOAUTH", StringComparison.Ordinal))
+            throw new NodeRefusalException(Address, first.Text);
+
+        return replies;
     }
 }

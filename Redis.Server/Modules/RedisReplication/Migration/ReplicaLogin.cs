@@ -14,5 +14,15 @@ internal sealed record ReplicaLogin(string User, string Password)
     public static ReplicaLogin Of(TargetCluster cluster) =>
         new(cluster.Option("masteruser"), cluster.Option("masterauth"));
 
+    public static ReplicaLogin OfTool(MigrationSite site) => new(site.Source.Access.User, site.Source.Access.Password);
+
+    /// <summary>Prefers the login that the nodes are configured with, and uses the tool's only if it must.</summary>
+    public static ReplicaLogin? FindForNodes(MigrationSite site) => new[] { Of(site.Cluster), None, OfTool(site) }
+        .Distinct().FirstOrDefault(login => site.Source.RefusalOf(login) is null
+            && site.Users.Old.FindDenied(login.EffectiveUser, "PSYNC ? -1", "REPLCONF ACK 0") is null);
+
+    public void GiveTo(RemoteServer server) =>
+        server.Require("CONFIG", "SET", "masteruser", User, "masterauth", Password);
+
     public override string ToString() => $"the user {EffectiveUser}";
 }

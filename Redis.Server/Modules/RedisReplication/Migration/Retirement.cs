@@ -1,3 +1,5 @@
+using System.Net.Sockets;
+
 namespace Redis.Server.Modules.RedisReplication.Migration;
 
 /// <summary>
@@ -10,7 +12,9 @@ internal sealed class Retirement(MigrationSite site)
 
     public void Run()
     {
-        if (Cluster.Refresh().IsReplica)
+        if (Fence.IsIn(Cluster.Refresh()))
+            throw new IOException(Advice.GoingBack);
+        if (Cluster.Latest.IsReplica)
             throw new IOException($"the cluster still follows {Cluster.Latest.Master}: run migrate without --finish");
 
         IReadOnlyList<SentinelView> views = QueryAllSentinels();
@@ -32,19 +36,26 @@ internal sealed class Retirement(MigrationSite site)
         if (views.Count > 0 && !site.Options.IsDryRun)
             site.Report("the Sentinels have forgotten them");
 
+        if (!site.Options.IsDryRun)
+            site.Users.RemoveLogins();
+
         site.Report(site.Options.IsDryRun ? "nothing was changed" : "the migration is finished");
     }
 
-    private static bool Listens(string address, TimeSpan timeout)
+    private bool Listens(string address)
     {
         (string host, int port) = HostPort.Parse(address);
         try
         {
-            RespDialer.Open(host, port, timeout).Dispose();
+            RespDialer.Open(host, port, site.Source.Timeout).Dispose();
             return true;
         }
-        catch (IOException)
+        catch (IOException exception)
         {
+            // A machine that is switched off looks like one that is cut off.
+            if (exception.GetBaseException() is not SocketException { SocketErrorCode: SocketError.ConnectionRefused })
+                site.Warn($"{address} does not answer, so only you can confirm that it is stopped");
+
             return false;
         }
     }
@@ -52,11 +63,7 @@ internal sealed class Retirement(MigrationSite site)
     private IReadOnlyList<SentinelView> QueryAllSentinels()
     {
         if (site.Sentinels is not { } sentinels)
-        {
-            bool isMonitored = Cluster.Require("PUBSUB", "NUMSUB", SentinelGroup.HelloChannel).Items[1].Text != "0";
-            return isMonitored
-                ? throw new IOException("Sentinels monitor the cluster: add --sentinel and --master-name") : [];
-        }
+            return site.HasUnnamedSentinels(Cluster.Require) == true ? throw new IOException(Advice.NameSentinels) : [];
 
         if (sentinels.Peers.FirstOrDefault(peer => !peer.IsUp) is { } down)
         {
@@ -71,35 +78,25 @@ internal sealed class Retirement(MigrationSite site)
     private IEnumerable<string> FindRunning(IReadOnlyList<SentinelView> views)
     {
         WatchedServer[] watched = [.. views.SelectMany(view => view.Replicas)];
-        string[] fed = [.. Cluster.FindNodes().SelectMany(node => node.Info("replication").Replicas)];
+        string[] fed = [.. Cluster.FindFedReplicas()];
 
         // Without Sentinels, the cluster's other replicas can do no harm, and may be wanted.
         IEnumerable<string> others = views.Count > 0 ? watched.Select(one => one.Address).Concat(fed) : [];
         return others.Prepend(site.Source.Address).Distinct().Where(address => !Cluster.Includes(address))
             .Where(address => fed.Any(one => RemoteServer.AreSame(one, address))
                 || watched.Any(one => one.IsUp && one.Address == address)
-                || Listens(address, site.Source.Timeout));
+                || Listens(address));
     }
 
     /// <summary>The count includes the replicas that are not announced.</summary>
     private bool RemembersOldServers(SentinelView view) =>
         view.Master.Number("num-slaves") > view.Replicas.Count(one => Cluster.Includes(one.Address));
 
-    /// <summary>A reset Sentinel forgets its peers too. The next one waits for it, so that a quorum remains.</summary>
     private void Reset(SentinelView before)
     {
-        string name = site.Sentinels!.Name;
-        string pattern = string.Concat(name.Select(letter => "*?[]\\".Contains(letter) ? $"\\{letter}" : $"{letter}"));
-        before.Sentinel.Require("SENTINEL", "RESET", pattern);
-        site.WaitUntilClear(MigrationSite.SentinelTimeout, () => SentinelView.Query(before.Sentinel, name) switch
-        {
-            { Master.IsUp: false } => $"the Sentinel {before.Sentinel} does not reach {before.Named}",
-            var view when view.Peers.Count < before.Peers.Count =>
-                $"the Sentinel {before.Sentinel} has not found the other Sentinels again",
-            var view when view.Replicas.Count < Cluster.FindNodes().Count - 1 =>
-                $"the Sentinel {before.Sentinel} has not found the nodes again",
-            var view when RemembersOldServers(view) => $"the Sentinel {before.Sentinel} still knows an old server",
-            _ => null,
-        });
+        site.Sentinels!.Reset(site, before, replicas: Cluster.FindNodes().Count - 1);
+        site.WaitUntilClear(MigrationSite.SentinelTimeout, () =>
+            RemembersOldServers(SentinelView.Query(before.Sentinel, site.Sentinels.Name))
+                ? $"the Sentinel {before.Sentinel} still knows an old server" : null);
     }
 }

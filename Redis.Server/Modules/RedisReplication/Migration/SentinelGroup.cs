@@ -10,6 +10,12 @@ internal sealed class SentinelGroup(RemoteServer seed, string name)
 
     public string Name => name;
 
+    private string[] ResetRequest =>
+        ["SENTINEL", "RESET", string.Concat(name.Select(one => "*?[]\\".Contains(one) ? $"\\{one}" : $"{one}"))];
+
+    /// <summary>A Sentinel ignores a malformed message.</summary>
+    public static bool AcceptsHello(RemoteServer sentinel) => TryCall(sentinel, ["PUBLISH", HelloChannel, "probe"]);
+
     /// <summary>The other Sentinels, as the given one has listed them at first.</summary>
     public IReadOnlyList<WatchedServer> Peers => field ??= SentinelView.Query(seed, name).Peers;
 
@@ -53,12 +59,41 @@ internal sealed class SentinelGroup(RemoteServer seed, string name)
         {
             WatchedServer peer = view.Peers[0];
             string hello = $"{peer.Field("ip")},{peer.Field("port")},{peer.Field("runid")},{epoch},{configuration}";
-            isAccepted |= TryCall(view.Sentinel, "PUBLISH", HelloChannel, hello);
+            isAccepted |= TryCall(view.Sentinel, ["PUBLISH", HelloChannel, hello]);
         }
 
+        if (isAccepted)
+            return;
+
         // A refusal means that a failover is under way, or that no node is known to be up yet. The caller repeats.
-        if (!isAccepted && PrefersNode(views[0], isNode))
-            TryCall(views[0].Sentinel, "SENTINEL", "FAILOVER", name);
+        RemoteServer first = views[0].Sentinel;
+        if (PrefersNode(views[0], isNode))
+        {
+            TryCall(first, ["SENTINEL", "FAILOVER", name]);
+        }
+        else if (views[0].Peers.Count == 0 && AcceptsHello(first))
+        {
+            // The message needs a sender. A Sentinel never connects to port 0, and the reset makes it forget that one.
+            string hello = $"127.0.0.1,0,{new string('0', 40)},{epoch},{configuration}";
+            TryCall(first, ["PUBLISH", HelloChannel, hello], ResetRequest);
+        }
+    }
+
+    /// <summary>
+    /// Has a Sentinel forget its replicas. It forgets its peers too, so this waits for it, and a quorum remains.
+    /// </summary>
+    public void Reset(MigrationSite site, SentinelView before, int replicas)
+    {
+        before.Sentinel.Require(ResetRequest);
+        site.WaitUntilClear(MigrationSite.SentinelTimeout, () => SentinelView.Query(before.Sentinel, name) switch
+        {
+            { Master.IsUp: false } => $"the Sentinel {before.Sentinel} does not reach {before.Named}",
+            var view when view.Peers.Count < before.Peers.Count(peer => peer.IsUp) =>
+                $"the Sentinel {before.Sentinel} has not found the other Sentinels again",
+            var view when view.Master.Number("num-slaves") < replicas =>
+                $"the Sentinel {before.Sentinel} has not found the replicas again",
+            _ => null,
+        });
     }
 
     /// <summary>Whether a failover would choose a node, by the priorities that the Sentinel has last read.</summary>
@@ -69,11 +104,11 @@ internal sealed class SentinelGroup(RemoteServer seed, string name)
         return best?.All(one => isNode(one.Address)) == true;
     }
 
-    private static bool TryCall(RemoteServer sentinel, params IReadOnlyList<string> words)
+    private static bool TryCall(RemoteServer sentinel, params IReadOnlyList<string[]> requests)
     {
         try
         {
-            return !sentinel.Call(words).IsError;
+            return !sentinel.CallAll(requests)[0].IsError;
         }
         catch (IOException)
         {

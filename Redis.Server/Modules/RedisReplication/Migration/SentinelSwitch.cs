@@ -13,8 +13,20 @@ internal sealed class SentinelSwitch(MigrationSite site, SentinelGroup sentinels
     public void Run()
     {
         // Unless the operator has chosen the master, this is so already.
-        site.Try("the Sentinels may be unable to promote a node", () => Cluster.SetEligible(true));
-        site.WaitUntilClear(MigrationSite.SentinelTimeout, Switch);
+        site.Try("the Sentinels may be unable to promote a node", () =>
+        {
+            Cluster.SetEligible(true);
+            Cluster.Announce();
+        });
+        try
+        {
+            site.WaitDespiteFailures(MigrationSite.SentinelTimeout, Switch);
+        }
+        catch (IOException exception)
+        {
+            throw new IOException("the cluster is the master, but the Sentinels' clients may have none. Start any "
+                + $"node that is down, and run this command again. The cause: {exception.Message}", exception);
+        }
 
         // Some libraries ask the Sentinels again only when their connection closes. Sentinels close it only if they
         // demote the server themselves.
@@ -39,17 +51,13 @@ internal sealed class SentinelSwitch(MigrationSite site, SentinelGroup sentinels
         _views = sentinels.Query();
         if (!_views.Any(IsSwitched))
         {
-            // By default, Sentinels do not resolve names.
-            string leader = Cluster.Leader.Address;
-            string master =
-                Cluster.IsLeaderAt(followed) ? followed : RemoteServer.Resolve(leader).FirstOrDefault(leader);
+            string master = Cluster.IsLeaderAt(followed) ? followed : Cluster.FindAnnouncedLeader();
             sentinels.Announce(_views, master, Cluster.Includes);
             _views = sentinels.Query();
         }
 
         return _views.FirstOrDefault(view => !IsSwitched(view)) is not { } late ? null
-            : $"the cluster is the master, but the Sentinel {late.Sentinel} still names {late.Named}. "
-                + "Start any node that is down, and run this command again";
+            : $"the Sentinel {late.Sentinel} still names {late.Named}";
     }
 
     /// <summary>A Sentinel without peers chooses the node itself.</summary>

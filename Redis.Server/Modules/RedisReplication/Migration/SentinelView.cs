@@ -24,6 +24,8 @@ internal sealed class WatchedServer(RespReply reply)
 internal sealed record SentinelView(RemoteServer Sentinel, string Named, WatchedServer Master,
     IReadOnlyList<WatchedServer> Replicas, IReadOnlyList<WatchedServer> Peers)
 {
+    public bool IsFailingOver => Master.Field("flags").Contains("failover_in_progress", StringComparison.Ordinal);
+
     public static SentinelView Query(RemoteServer sentinel, string name)
     {
         WatchedServer master = new(sentinel.Require("SENTINEL", "MASTER", name));

@@ -6,8 +6,8 @@ namespace Redis.Server.Modules.RedisReplication.Migration;
 internal static class SourceChecks
 {
     // The newest releases whose data is known to load.
-    private static readonly Version NewestRedis = new(8, 10);
-    private static readonly Version NewestValkey = new(9, 1);
+    private static readonly Version NewestRedis = new(8, 12);
+    private static readonly Version NewestValkey = new(9, 2);
 
     // What used_memory counts besides the data.
     private static readonly string[] Overheads =
@@ -25,15 +25,28 @@ internal static class SourceChecks
     public static bool IsNewerThanKnown(RaftInfo source) =>
         ReleaseOf(source, "redis_version") > NewestRedis || ReleaseOf(source, "valkey_version") > NewestValkey;
 
-    /// <summary>The commands in INFO commandstats that have run, and that this server lacks.</summary>
-    public static IEnumerable<string> LackingCommands(RaftInfo source, CommandTable commands)
+    /// <summary>The commands in INFO commandstats that have run.</summary>
+    public static IEnumerable<string> UsedCommands(RaftInfo source)
     {
         const string prefix = "cmdstat_";
         return source.Fields.Where(field => field.Key.StartsWith(prefix, StringComparison.Ordinal))
             .Where(field => InfoFields.Parts(field.Value).GetValueOrDefault("calls") != "0")
-            .Select(field => field.Key[prefix.Length..])
-            .Where(name => name != "failover" && !IsSupported(name, commands)) // the tool itself sends FAILOVER
-            .Order(StringComparer.Ordinal);
+            .Select(field => field.Key[prefix.Length..]);
+    }
+
+    public static IEnumerable<string> LackingCommands(RaftInfo source, CommandTable commands) => UsedCommands(source)
+        .Where(name => name != "failover" && !IsSupported(name, commands)) // the tool itself sends FAILOVER
+        .Order(StringComparer.Ordinal);
+
+    /// <summary>What the data of a newer Redis may have although no such command has run since its start.</summary>
+    public static IEnumerable<string> LackingFeatures(RaftInfo source, bool makesBitmaps)
+    {
+        if (source.Number("hash_templates") > 0)
+            yield return "hash templates";
+        if (source.Number("blessed_keys") > 0)
+            yield return "keys with BLESS";
+        if (makesBitmaps)
+            yield return "compressed bitmaps (bitmap-default-roaring)";
     }
 
     /// <summary>An estimate of the memory that the data takes.</summary>
@@ -51,24 +64,46 @@ internal static class SourceChecks
     }
 
     /// <summary>Why the cluster would refuse writes with this much data, or null.</summary>
-    public static string? FindLimitBelow(RaftInfo leader, long bytes)
+    /// <param name="leader">The INFO of the cluster's leader.</param>
+    /// <param name="bytes">The size of the data.</param>
+    /// <param name="holder">The INFO of the side that has the data; by default the leader's.</param>
+    public static string? FindLimitBelow(RaftInfo leader, long bytes, RaftInfo? holder = null)
     {
-        long limit = leader.Number("maxmemory");
-        bool refusesWrites = limit > 0 && bytes > limit && leader.Field("maxmemory_policy") == "noeviction";
-        return !refusesWrites ? null
-            : $"the data takes about {InfoText.HumanBytes(bytes)}, so with its maxmemory of "
-                + $"{InfoText.HumanBytes(limit)} the cluster would refuse writes";
+        bool canEvictAll = leader.Field("maxmemory_policy").Split('-')[0] switch
+        {
+            "allkeys" => true,
+            "volatile" => (holder ?? leader).HasOnlyExpiringKeys,
+            _ => false,
+        };
+        return canEvictAll ? null : DescribeExcess(leader, bytes, "refuse writes");
     }
 
-    /// <summary>Whether the old master's history includes all that the cluster had at its promotion.</summary>
-    public static bool HasAllThatWasCopied(RaftInfo source, RaftInfo leader)
-    {
-        string id = leader.Field("raft_promoted_replid");
-        long offset = leader.Number("raft_promoted_offset");
+    /// <summary>Says so if the cluster's policy would evict keys to hold this much data.</summary>
+    public static string? FindEvictions(RaftInfo leader, long bytes) => leader.Field("maxmemory_policy") == "noeviction"
+        ? null : DescribeExcess(leader, bytes, "evict keys after the cut-over");
 
-        // A restart from a snapshot, or a promotion, keeps the former id with the first offset that it lacks.
-        return source.Field("master_replid") == id
-            || (source.Field("master_replid2") == id && source.Number("second_repl_offset") > offset);
+    /// <summary>Whether the old master's history includes all that the cluster had at its promotion.</summary>
+    public static bool HasAllThatWasCopied(RaftInfo source, RaftInfo leader) =>
+        HasHistory(source, leader.Field("raft_promoted_replid"), leader.Number("raft_promoted_offset"));
+
+    /// <summary>Whether the old master has exactly what the cluster had at its promotion.</summary>
+    public static bool StandsAtPromotion(RaftInfo source, RaftInfo leader) => HasAllThatWasCopied(source, leader)
+        && source.Number("master_repl_offset") == leader.Number("raft_promoted_offset");
+
+    /// <summary>A restart from a snapshot, or a promotion, keeps the former id and the first offset it lacks.</summary>
+    public static bool HasHistory(RaftInfo source, string id, long offset) => source.Field("master_replid") == id
+        || (source.Field("master_replid2") == id && source.Number("second_repl_offset") > offset);
+
+    /// <summary>Whether the old master was the cluster's replica just before it became a master.</summary>
+    public static bool HasFollowed(RaftInfo source, RaftInfo leader) =>
+        DerivedReplicationId.AreSame(source.Field("master_replid2"), leader.Field("master_replid"));
+
+    private static string? DescribeExcess(RaftInfo leader, long bytes, string consequence)
+    {
+        long limit = leader.Number("maxmemory");
+        return limit <= 0 || bytes <= limit ? null
+            : $"the data takes about {InfoText.HumanBytes(bytes)}, so with its maxmemory of "
+                + $"{InfoText.HumanBytes(limit)} the cluster would {consequence}";
     }
 
     private static bool IsSupported(string name, CommandTable commands)

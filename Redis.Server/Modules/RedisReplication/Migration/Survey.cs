@@ -11,14 +11,23 @@ namespace Redis.Server.Modules.RedisReplication.Migration;
 internal sealed record Survey(
     RaftInfo Source, RaftInfo Leader, IReadOnlyList<SentinelView> Sentinels, MigrationStage Stage)
 {
+    /// <summary>The first survey of a run. A pause that an earlier run has left is ended before all else.</summary>
+    public static Survey Begin(MigrationSite site)
+    {
+        if (!site.Options.IsDryRun)
+            new HandOver(site).EndPause();
+
+        return Take(site);
+    }
+
     public static Survey Take(MigrationSite site)
     {
         // The source comes first. It follows the cluster only after the promotion, which the leader then shows too.
         RaftInfo source = site.Source.Info("replication");
         RaftInfo leader = site.Cluster.Refresh();
-        IReadOnlyList<SentinelView> views = site.QuerySentinels();
+        IReadOnlyList<SentinelView> views = QuerySentinels(site);
         MigrationStage stage =
-            MigrationStages.Of(RoleOfSource(site, source), RoleOfCluster(site, leader), ChoiceOf(site, views));
+            MigrationStages.Of(RoleOfSource(site, source), RoleOfCluster(site, source, leader), ChoiceOf(site, views));
         return new(source, leader, views, stage);
     }
 
@@ -35,6 +44,47 @@ internal sealed record Survey(
     public bool IsUp(RemoteServer replica) => Source.Replicas.Contains(replica.Address)
         || Sentinels.SelectMany(view => view.Replicas).Any(one => one.IsUp && one.Address == replica.Address);
 
+    /// <summary>The old master, and the replicas that its Sentinels could promote.</summary>
+    /// <remarks>Without Sentinels nothing promotes the old replicas, so they stay behind the old master.</remarks>
+    public IReadOnlyList<RemoteServer> OldServers(MigrationSite site) =>
+        site.Sentinels is null ? [site.Source] : [site.Source, .. OldReplicas(site).Where(IsUp)];
+
+    /// <summary>The address by which the Sentinels know the old master. By default, they resolve no names.</summary>
+    public string FindSourceAddress(MigrationSite site) =>
+        Sentinels.SelectMany(view => view.Replicas.Prepend(view.Master)).FirstOrDefault(site.IsSource)?.Address
+        ?? RemoteServer.Resolve(site.Source.Address).FirstOrDefault(site.Source.Address);
+
+    public bool WasCopied(MigrationSite site) => WasCopied(site, Source, Leader);
+
+    /// <summary>Whether the cluster's data comes from this Redis. After a restart, only its address says so.</summary>
+    private static bool WasCopied(MigrationSite site, RaftInfo source, RaftInfo leader) =>
+        leader.Field("raft_promoted_replid") is { Length: > 0 } id
+        && (source.Field("master_replid") == id || source.Field("master_replid2") == id
+            || SourceChecks.HasFollowed(source, leader)
+            || RemoteServer.AreSame(leader.Field("raft_promoted_from"), site.Source.Address));
+
+    /// <summary>A copy that --abort has withdrawn, or that has nothing of its own, is just other data.</summary>
+    private static bool IsSuccessor(MigrationSite site, RaftInfo source, RaftInfo leader)
+    {
+        bool isRedundant =
+            leader.Field("raft_promoted_writes") == "0" && SourceChecks.HasAllThatWasCopied(source, leader);
+        return WasCopied(site, source, leader) && !isRedundant && !site.Cluster.IsWithdrawn;
+    }
+
+    /// <summary>A Sentinel that has just switched, or was reset, has yet to read the run id of its master.</summary>
+    private static IReadOnlyList<SentinelView> QuerySentinels(MigrationSite site)
+    {
+        IReadOnlyList<SentinelView> views = [];
+        site.WaitUntilClear(MigrationSite.SentinelTimeout, () =>
+        {
+            views = site.QuerySentinels();
+            bool isUndecided = ChoiceOf(site, views) == SentinelChoice.Another
+                && views.Any(view => view.Master.Field("runid").Length == 0);
+            return isUndecided ? $"the Sentinels do not reach their master {views[0].Named}" : null;
+        });
+        return views;
+    }
+
     private static SourceRole RoleOfSource(MigrationSite site, RaftInfo source) => source switch
     {
         { IsHandingOver: true } => SourceRole.HandingOver,
@@ -43,11 +93,12 @@ internal sealed record Survey(
         _ => SourceRole.FollowsAnother,
     };
 
-    private static ClusterRole RoleOfCluster(MigrationSite site, RaftInfo leader) => leader switch
+    private static ClusterRole RoleOfCluster(MigrationSite site, RaftInfo source, RaftInfo leader) => leader switch
     {
+        _ when Fence.IsIn(leader) => ClusterRole.Fenced,
         { IsReplica: true } when RemoteServer.AreSame(leader.Master, site.Source.Address) => ClusterRole.FollowsSource,
         { IsReplica: true } => ClusterRole.FollowsAnother,
-        _ when leader.Field("raft_promoted_replid").Length > 0 => ClusterRole.Promoted,
+        _ when IsSuccessor(site, source, leader) => ClusterRole.Promoted,
         _ when KeysOf(leader) + leader.Number("number_of_libraries") > 0 => ClusterRole.HasData,
         _ => ClusterRole.Empty,
     };

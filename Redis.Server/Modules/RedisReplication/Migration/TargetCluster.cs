@@ -8,11 +8,14 @@ internal sealed class TargetCluster(string node, NodeAccess access) : IDisposabl
 {
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(2);
 
+    // An address that has not answered as a member is probed again after this time, because it may have been slow.
+    private static readonly TimeSpan ProbeInterval = TimeSpan.FromSeconds(5);
+
     private readonly RemoteServer _given = new(node, access);
     private readonly LeaderLink _link = new(access, [node]) { ReplyTimeout = TimeSpan.FromSeconds(5) };
 
-    // The node ids that unknown addresses have reported; null for a server that is no member.
-    private readonly Dictionary<string, string?> _probed = [];
+    // The node ids that unknown addresses have reported, and when; null for a server that is no member.
+    private readonly Dictionary<string, (string? Id, long At)> _probed = [];
     private RaftInfo? _latest;
 
     /// <summary>The leader's INFO, as of the last <see cref="Refresh"/>.</summary>
@@ -24,6 +27,9 @@ internal sealed class TargetCluster(string node, NodeAccess access) : IDisposabl
 
     /// <summary>A single node is reached as the user has named it, whatever address it advertises.</summary>
     public RemoteServer Leader => Latest.Members.Count == 0 ? _given : _given.At(Latest.Field("raft_address"));
+
+    /// <summary>Whether <see cref="Withdraw"/> has marked the cluster's data as a copy that nobody may use.</summary>
+    public bool IsWithdrawn => Option("replica-priority") == "0" && Option("replica-announced") == "no";
 
     /// <summary>Finds the leader, and returns its INFO once it has applied all that is committed.</summary>
     public RaftInfo Refresh()
@@ -51,6 +57,19 @@ internal sealed class TargetCluster(string node, NodeAccess access) : IDisposabl
         return [Leader, .. others.Select(member => _given.At(member.Address))];
     }
 
+    /// <summary>The plain replicas of all nodes.</summary>
+    public IEnumerable<string> FindFedReplicas() =>
+        FindNodes().SelectMany(one => one.Info("replication").Replicas).Where(address => !Includes(address));
+
+    /// <summary>The leader's address for the old servers, and for Sentinels, which resolve no names.</summary>
+    public string FindAnnouncedLeader()
+    {
+        Refresh();
+        string address = RemoteServer.Resolve(Leader.Address).FirstOrDefault(Leader.Address);
+        return AnnouncedAddress.Of(address, Leader.Option("replica-announce-ip") ?? "",
+            InfoFields.ParseNumber(Leader.Option("replica-announce-port")));
+    }
+
     public int CountGroups() => ClusterMap.Discover(access, _link.Addresses).Count;
 
     /// <summary>Sends an idempotent request to the leader, and throws if the reply is an error.</summary>
@@ -65,9 +84,11 @@ internal sealed class TargetCluster(string node, NodeAccess access) : IDisposabl
     /// <summary>Sets whether the Sentinels may promote a node.</summary>
     public void SetEligible(bool isEligible) => Require("CONFIG", "SET", "replica-priority", isEligible ? "1" : "0");
 
-    /// <summary>Sets whether the Sentinels list the nodes as replicas, and so send readers to them.</summary>
-    public void SetAnnounced(bool isAnnounced) =>
-        Require("CONFIG", "SET", "replica-announced", isAnnounced ? "yes" : "no");
+    /// <summary>Keeps the Sentinels from promoting a node, and from sending readers to it.</summary>
+    public void Withdraw() => Require("CONFIG", "SET", "replica-priority", "0", "replica-announced", "no");
+
+    /// <summary>Lets the Sentinels list the nodes as replicas, and so send readers to them.</summary>
+    public void Announce() => Require("CONFIG", "SET", "replica-announced", "yes");
 
     /// <summary>INFO raft of the node that led last, or of the given one. It does not search for a leader.</summary>
     public RaftInfo? Peek(TimeSpan timeout)
@@ -107,10 +128,12 @@ internal sealed class TargetCluster(string node, NodeAccess access) : IDisposabl
                 return id;
         }
 
-        if (!_probed.TryGetValue(address, out string? probed))
-            _probed[address] = probed = Probe(address);
+        bool isKnown = _probed.TryGetValue(address, out (string? Id, long At) probed)
+            && (probed.Id is not null || Platform.ElapsedSince(probed.At) < ProbeInterval);
+        if (!isKnown)
+            _probed[address] = probed = (Probe(address), Platform.Timestamp);
 
-        return probed;
+        return probed.Id;
     }
 
     private string? Probe(string address)

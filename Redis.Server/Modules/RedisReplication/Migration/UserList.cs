@@ -15,11 +15,14 @@ internal sealed class UserList(IReadOnlyList<ListedUser> users, CommandTable com
     public static UserList Parse(IEnumerable<string> lines, CommandTable commands)
     {
         AclRules parser = new(commands, allChannelsByDefault: false);
-        return new([.. lines.Select(ParseLine)], commands);
+        ILookup<string, string[]> byKind =
+            lines.Select(line => line.Split(' ', StringSplitOptions.RemoveEmptyEntries)).ToLookup(words => words[0]);
+        Dictionary<string, string[]> roles = byKind["role"].ToDictionary(words => words[1], words => words[2..]);
+        return new([.. byKind["user"].Select(words => ParseLine(ExpandRoles(words, roles)))], commands);
 
         ListedUser ParseLine(string line)
         {
-            string[] words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+            string[] words = line.Split(' ');
             string? fault = parser.Apply(parser.NewUser(), [.. words[2..].Select(AclText.FromOption)], out var rights);
             if (line.Contains('\uFFFD', StringComparison.Ordinal))
                 fault = "its name or its rules are not UTF-8";
@@ -83,6 +86,24 @@ internal sealed class UserList(IReadOnlyList<ListedUser> users, CommandTable com
     /// <summary>The first of these requests that a user may not send. Null also for an unknown user.</summary>
     public string? FindDenied(string user, params IEnumerable<string> requests) =>
         Find(user)?.Rights is { } rights ? requests.FirstOrDefault(request => IsDenied(rights, request)) : null;
+
+    /// <summary>A role of Valkey 9.2 adds its rights to those of a user, exactly as selectors do.</summary>
+    private static string ExpandRoles(string[] user, Dictionary<string, string[]> roles)
+    {
+        const string prefix = "role=";
+        return string.Join(' ', user.SelectMany((word, i) => i > 1 && word.StartsWith(prefix, StringComparison.Ordinal)
+            ? word[prefix.Length..].Split(',').Select(SelectorsOf) : [word]));
+
+        // An unknown role stays a rule that this server refuses.
+        string SelectorsOf(string role)
+        {
+            if (!roles.TryGetValue(role, out string[]? rules))
+                return prefix + role;
+
+            string[] own = [.. rules.TakeWhile(rule => rule[0] != '(')];
+            return string.Join(' ', [$"({string.Join(' ', own)})", .. rules[own.Length..]]);
+        }
+    }
 
     /// <summary>AUTH with only a password is an error if the default user needs none.</summary>
     private static bool RefusesPlainAuth(string name, AclRights rights) =>

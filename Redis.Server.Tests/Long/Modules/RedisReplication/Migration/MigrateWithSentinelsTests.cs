@@ -4,7 +4,6 @@ using NUnit.Framework.Interfaces;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.RedisReplication.Migration;
 using Redis.Server.Tests.Applications;
-using Redis.Server.Tests.Documents.Walks;
 
 namespace Redis.Server.Tests.Modules.RedisReplication.Migration;
 
@@ -28,15 +27,31 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
         "the old servers are prepared", HandsOver, IsMaster, "the Sentinels name", "the old servers are replicas",
     ];
 
+    private static readonly string[] StepsOfAbort =
+    [
+        "no Sentinel can promote", "have their options back", "has stopped following", "have forgotten the nodes",
+    ];
+
+    private static readonly string[] StepsOfBack =
+    [
+        "the old master is ready", "has paused its writes", "the cluster is read-only", " is the master",
+        "the Sentinels name", "have their options back", "the cluster follows",
+    ];
+
     private readonly List<SentinelWriter> _writers = [];
     private OldDeployment? _old;
+
+    // If there is one, the tool and the nodes reach the old master through it.
+    private Relay? _link;
+
+    public enum Fault { ToolIsKilled, LeaderIsKilled, LinkIsCut }
 
     private OldDeployment Old => _old!;
 
     private string[] Arguments =>
     [
-        "--from", Old.Master.Address, "--sentinel", Old.Sentinels[0].Address, "--master-name", OldDeployment.Name,
-        "--yes", Cluster.Running.First().Address,
+        "--from", $"127.0.0.1:{_link?.Port ?? Old.Master.Port}", "--sentinel", Old.Sentinels[0].Address,
+        "--master-name", OldDeployment.Name, "--yes", Cluster.Running.First().Address,
         .. Old.Authority is { } authority ? ["--tls", "--from-tls", "--cacert", authority.CaFile] : (string[])[],
     ];
 
@@ -50,6 +65,8 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
 
         _old?.Dispose();
         _old = null;
+        _link?.Dispose();
+        _link = null;
     }
 
     [Test]
@@ -60,6 +77,12 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
 
         // The applications' password is not the cluster's.
         Assert.That(await RunProcessAsync(ExitCode.CommandFailed), Does.Contain("ACL SETUSER default on >PASSWORD"));
+        using (ServerProcess plain = ServerProcess.Start(["migrate", .. Arguments.Except(["--from-tls"])]))
+        {
+            Assert.That(await plain.ExitAsync(), Is.EqualTo(ExitCode.CommandFailed));
+            Assert.That(plain.Output, Does.Contain("add --from-tls"));
+        }
+
         await Cluster.Nodes[0].AskAsync("ACL", "SETUSER", "default", $">{OldDeployment.Password}");
         string file = await File.ReadAllTextAsync(Old.Master.ConfigurationFile);
         Assert.That(await RunProcessAsync(ExitCode.Success, "--dry-run"), Does.Contain("watcher would be copied"));
@@ -74,6 +97,10 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
         Assert.That(_writers.Select(writer => writer.LongestPause), Is.All.LessThan(MaxPause));
         Assert.That(await Old.Master.InfoAsync("sync_full"), Is.EqualTo("2"), "the replica's and the cluster's");
         await GoBackAsync();
+
+        await RunProcessAsync(ExitCode.Success, "--abort");
+        foreach (TestNode node in Cluster.Nodes)
+            Assert.That(await node.AskAsync("CONFIG", "GET", "masterauth"), Is.EqualTo("[$masterauth, $]"));
     }
 
     [Test]
@@ -90,11 +117,7 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
 
         await AssertMovedAsync();
         Assert.That(_writers.Select(writer => writer.LongestPause), Is.All.LessThan(MaxPause));
-        foreach (RealRedis sentinel in Old.Sentinels)
-        {
-            Assert.That((await OldDeployment.ListAsync(sentinel, "MASTERS"))[0]["down-after-milliseconds"],
-                Is.EqualTo($"{OldDeployment.DownAfter}"));
-        }
+        await AssertSentinelsAreRestoredAsync();
 
         Old.Master.Kill();
         Assert.That(await tool.RunAsync(ExitCode.CommandFailed, "--finish"),
@@ -136,7 +159,7 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
 
         await RunProcessAsync(ExitCode.Success);
         await AssertMovedAsync();
-        await GoBackAsync();
+        await AssertSentinelsAreRestoredAsync();
     }
 
     [Test]
@@ -164,7 +187,45 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
         await RestartNodesAsync();
         await new MigrateTool(Arguments).RunAsync(ExitCode.Success);
         await AssertMovedAsync();
-        await GoBackAsync();
+    }
+
+    [Test]
+    public async Task AbortAndBack_LoseNoWrite_DespiteAFaultAtEachStep([Values] Fault fault)
+    {
+        await StartAsync(RealRedis.Redis8);
+        _link = new Relay(long.MaxValue) { Target = Old.Master.Port };
+        _link.Begin();
+        await new MigrateTool(Arguments).KillAtAsync(HandsOver);
+
+        await RunWithFaultsAsync("--abort", StepsOfAbort, fault);
+
+        await AssertReturnedAsync();
+        foreach (RealRedis sentinel in Old.Sentinels)
+            Assert.That((await OldDeployment.ListAsync(sentinel, "MASTERS"))[0]["num-slaves"], Is.EqualTo("1"));
+
+        await new MigrateTool(Arguments).RunAsync(ExitCode.Success, "--replace");
+        await AssertMovedAsync();
+
+        await RunWithFaultsAsync("--back", StepsOfBack, fault);
+
+        await AssertReturnedAsync();
+        Assert.That(await Cluster.Nodes[0].AskAsync("SET", "late", "1"), Does.StartWith("-READONLY"));
+    }
+
+    [Test]
+    public async Task ACeleryWorker_AndIoredis_SeeOnlyClosedConnections_OnTheWayInAndBack()
+    {
+        await StartAsync(RealRedis.Redis8);
+        using Application celery = await StartCeleryAsync();
+        foreach (string[] options in (string[][])[[], ["--back"]])
+        {
+            await celery.GoesOnAsync();
+            await new MigrateTool(Arguments).RunAsync(ExitCode.Success, options);
+            await celery.GoesOnAsync();
+        }
+
+        await AssertReturnedAsync();
+        Assert.That(_writers.Single(writer => writer.Name == "ioredis").Failures, Is.Empty);
     }
 
     /// <summary>The Sentinels know only the node that has died, so they cannot recover by themselves.</summary>
@@ -172,11 +233,7 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
     public async Task TheToolAndTheLeader_DieAfterTheHandOver_AndASecondRunFinishes()
     {
         await StartAsync(RealRedis.Redis8);
-        MigrateTool first = new(Arguments)
-        {
-            OnLine = line => line == IsMaster ? throw new InvalidOperationException("killed") : Task.CompletedTask,
-        };
-        Assert.That(() => first.RunAsync(ExitCode.Success), Throws.InvalidOperationException);
+        await new MigrateTool(Arguments).KillAtAsync(IsMaster);
         (await Cluster.LeaderAsync()).Process.Kill();
 
         await new MigrateTool(Arguments).RunAsync(ExitCode.Success);
@@ -195,15 +252,15 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
             Stop = stop.Token,
         };
         Assert.That(await stopped.RunAsync(ExitCode.CommandFailed), Does.Contain("is still the master"));
-        foreach (RealRedis server in Old.Servers)
-            Assert.That(await server.AskAsync("CONFIG", "GET", "replica-priority"), Does.EndWith("$100]"));
-
+        await AssertReturnedAsync();
         Assert.That(await Cluster.Nodes[0].AskAsync("CONFIG", "GET", "replica-priority"), Does.EndWith("$0]"));
 
         await new MigrateTool(Arguments).RunAsync(ExitCode.Success);
 
         await AssertMovedAsync();
+        await GoBackAsync();
         Assert.That(_writers.Select(writer => writer.LongestPause), Is.All.LessThan(MaxPause));
+        Assert.That(await OldDeployment.ListAsync(Old.Sentinels[0], "SENTINELS"), Is.Empty);
     }
 
     [Test]
@@ -235,22 +292,20 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
     private async Task AbandonAsync(int sentinels)
     {
         await StartAsync(RealRedis.Redis8, sentinels: sentinels);
-        MigrateTool killed = new(Arguments)
+        await new MigrateTool(Arguments).KillAtAsync(HandsOver);
+        foreach (RealRedis sentinel in Old.Sentinels)
         {
-            OnLine = line => line.Contains(HandsOver, StringComparison.Ordinal)
-                ? throw new InvalidOperationException("killed") : Task.CompletedTask,
-        };
-        Assert.That(() => killed.RunAsync(ExitCode.Success), Throws.InvalidOperationException);
+            await sentinel.AskAsync(
+                "SENTINEL", "SET", OldDeployment.Name, "down-after-milliseconds", $"{OldDeployment.DownAfter}");
+        }
 
         await Old.Replica.AskAsync("CONFIG", "SET", "replica-priority", "100");
         Assert.That(await Cluster.Nodes[0].AskAsync("REPLICAOF", "NO", "ONE"), Is.EqualTo("+OK"));
 
-        // A Sentinel needs three rounds of ten seconds: to see the role, to object, and to see the priority.
         foreach (RealRedis sentinel in Old.Sentinels)
         {
             await Eventually.TrueAsync("the Sentinel to rule out the cluster", async () =>
-                (await OldDeployment.ListAsync(sentinel, "REPLICAS")).All(one => one["port"] == $"{Old.Replica.Port}"),
-                2 * Eventually.Limit);
+                (await OldDeployment.ListAsync(sentinel, "REPLICAS")).All(one => one["port"] == $"{Old.Replica.Port}"));
         }
     }
 
@@ -332,50 +387,105 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
         }
     }
 
-    /// <summary>Sends the commands of the manual, and waits where it says so.</summary>
+    private async Task<Application> StartCeleryAsync()
+    {
+        string ports = string.Join(',', Old.Sentinels.Select(sentinel => sentinel.Port));
+        try
+        {
+            return await ApplicationScript.StartAsync("Celery", "python3", "migrating-celery.py", ports);
+        }
+        catch (MissingDependencyException missing)
+        {
+            throw new IgnoreException(missing.Message);
+        }
+    }
+
+    /// <summary>Repeats the command until it has met the fault after each step, and has succeeded.</summary>
+    private async Task RunWithFaultsAsync(string option, string[] lines, Fault fault)
+    {
+        Queue<string> steps = new(lines);
+        for (int? code = null; code != ExitCode.Success;)
+        {
+            int left = steps.Count;
+            (code, string output) = await new MigrateTool(Arguments) { OnLine = OnLineAsync }.TryRunAsync(option);
+            Assert.That(code == ExitCode.Success || steps.Count < left, $"it fails without a fault: {output}");
+
+            // Before the old master may have been promoted, a run that fails leaves the cluster in charge.
+            if (fault == Fault.LinkIsCut && option == "--back" && steps.Contains(" is the master"))
+                await AssertHeldByClusterAsync();
+
+            _link!.Target = Old.Master.Port;
+            await Old.Master.AskAsync("CONFIG", "SET", "masterauth", "");
+            await RestartNodesAsync();
+        }
+
+        Assert.That(steps, Is.Empty);
+        await new MigrateTool(Arguments).RunAsync(ExitCode.Success, option);
+
+        async Task OnLineAsync(string line)
+        {
+            bool isCut = _link!.Target != Old.Master.Port;
+            if (isCut || !steps.TryPeek(out string? step) || !line.Contains(step, StringComparison.Ordinal))
+                return;
+
+            steps.Dequeue();
+            await CauseAsync(fault);
+        }
+    }
+
+    private async Task CauseAsync(Fault fault)
+    {
+        switch (fault)
+        {
+            case Fault.ToolIsKilled:
+                throw MigrateTool.Kill;
+            case Fault.LeaderIsKilled:
+                await RestartNodesAsync();
+                (await Cluster.LeaderAsync()).Process.Kill();
+                break;
+            default:
+                _link!.Target = LoopbackPorts.Next();
+                _link.Cut();
+
+                // As a replica, the old master connects to the nodes directly.
+                await Old.Master.RunAsync(["CONFIG SET masterauth wrong", "CLIENT KILL TYPE master"]);
+                break;
+        }
+    }
+
     private async Task GoBackAsync()
     {
-        const string section = "Back to the old servers";
-        Page page = Page.ReadAll("migration.md");
-        string port = $"{Old.Master.Port}";
-        await TypeAsync("node1.example CONFIG SET");
-        await Old.UntilAllSentinelsAsync("to see the priorities", async sentinel =>
-            (await OldDeployment.ListAsync(sentinel, "REPLICAS"))
-            .All(one => one["slave-priority"] == (one["port"] == port ? "1" : "0")));
-        TestNode leader = await Cluster.LeaderAsync();
-        await TypeAsync("node1.example CLIENT PAUSE");
-        await Eventually.TrueAsync("the offsets to be equal", async () =>
-            await Old.Master.InfoAsync("slave_repl_offset") == await InfoField.ReadAsync(leader, "master_repl_offset"));
-        await TypeAsync("old.example -p 26379 SENTINEL FAILOVER");
-        await Old.UntilAllSentinelsAsync("to name the old master", async sentinel =>
-            (await sentinel.AskAsync("SENTINEL", "GET-MASTER-ADDR-BY-NAME", OldDeployment.Name))
-            .EndsWith($"${port}]", StringComparison.Ordinal));
-        await TypeAsync("old.example -p 26379 SENTINEL SET");
-        foreach (TestNode node in Cluster.Nodes.Skip(1))
-            await node.AskAsync(page.Find(section, "redis-cli -h node1.example CLIENT KILL").Command.Split(' ')[3..]);
+        await RunProcessAsync(ExitCode.Success, "--back");
+        await AssertReturnedAsync();
+    }
 
-        await Old.Replica.AskAsync("REPLICAOF", "127.0.0.1", port);
+    private async Task AssertSentinelsAreRestoredAsync()
+    {
+        foreach (RealRedis sentinel in Old.Sentinels)
+        {
+            Assert.That((await OldDeployment.ListAsync(sentinel, "MASTERS"))[0]["down-after-milliseconds"],
+                Is.EqualTo($"{OldDeployment.DownAfter}"));
+        }
+    }
 
-        Assert.That(page.NotFollowed(section), Is.Empty);
+    /// <summary>Asserts that the old servers have every write, and are as before, also after a restart.</summary>
+    private async Task AssertReturnedAsync()
+    {
+        await Task.WhenAll(_writers.Select(writer => writer.ProgressAsync()));
         using TestClient master = await Old.Master.ConnectAsync();
         foreach (SentinelWriter writer in _writers)
             await writer.AssertHeldByAsync(master);
 
         await Eventually.TrueAsync("the old replica to follow the old master", async () =>
             (await Old.Master.AskAsync("ROLE")).Contains($"${Old.Replica.Port},", StringComparison.Ordinal));
-
-        async Task TypeAsync(string beginning)
+        await AssertSentinelsAreRestoredAsync();
+        foreach (RealRedis server in Old.Servers)
         {
-            foreach (Example step in page.Steps(section, $"redis-cli -h {beginning}"))
-            {
-                string reply = await (step.With("old.example 6379", $"127.0.0.1 {port}").Command.Split(' ') switch
-                {
-                    [_, _, "node1.example", .. var words] => Cluster.Nodes[0].AskAsync(words),
-                    [_, _, _, "-p", _, .. var words] => Old.Sentinels[0].AskAsync(words),
-                    var line => Old.Master.AskAsync(line[3..]),
-                });
-                Assert.That(reply, Does.Match(@"^(\+OK|:\d+)$"), step.Command);
-            }
+            Assert.That(await server.AskAsync("CONFIG", "GET", "replica-priority"), Does.EndWith("$100]"));
+            Assert.That(await File.ReadAllTextAsync(server.ConfigurationFile),
+                Does.Not.Contain("replica-priority 0").And.Not.Contain("before-migrate"));
         }
+
+        Assert.That(await File.ReadAllTextAsync(Old.Master.ConfigurationFile), Does.Not.Contain("replicaof"));
     }
 }

@@ -15,7 +15,7 @@ internal sealed class SentinelWriter : IDisposable
 
     private readonly ConcurrentQueue<(int Number, long At)> _acknowledged = [];
     private readonly IDisposable _client;
-    private volatile string _lastFailure = "none";
+    private readonly ConcurrentQueue<string> _failures = [];
     private volatile bool _isDisposed;
 
     private SentinelWriter(string name, IDisposable client, Func<int, Task> write)
@@ -26,6 +26,9 @@ internal sealed class SentinelWriter : IDisposable
     }
 
     public string Name { get; }
+
+    /// <summary>The errors that the library has passed to the application.</summary>
+    public IEnumerable<string> Failures => _failures;
 
     public TimeSpan LongestPause
     {
@@ -78,7 +81,7 @@ internal sealed class SentinelWriter : IDisposable
         }
         catch (TimeoutException exception)
         {
-            Assert.Fail($"{exception.Message} Its last failure: {_lastFailure}");
+            Assert.Fail($"{exception.Message} Its last failure: {_failures.LastOrDefault()}");
         }
     }
 
@@ -110,7 +113,7 @@ internal sealed class SentinelWriter : IDisposable
             }
             catch (Exception exception)
             {
-                _lastFailure = exception.Message;
+                _failures.Enqueue(exception.Message);
             }
 
             await Task.Delay(Pace);
