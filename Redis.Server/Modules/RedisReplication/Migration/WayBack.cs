@@ -87,7 +87,26 @@ internal sealed class WayBack(MigrationSite given)
 
     private bool Switch(Survey survey, string master)
     {
-        if (survey.Source.IsReplica)
+        MakeSourceMaster(survey.Source);
+        if (_site.Sentinels is { } sentinels)
+        {
+            _site.WaitDespiteFailures(MigrationSite.SentinelTimeout, () => SwitchSentinels(sentinels, master));
+
+            // Until the switch ended it, a Sentinel's failover between two nodes could demote the old master again.
+            if (Source.Info("replication") is { IsReplica: true } demoted && Cluster.Includes(demoted.Master))
+                MakeSourceMaster(demoted);
+
+            _site.Report($"the Sentinels name {master}");
+        }
+
+        CloseClients("normal", "pubsub");
+        _site.Try("the cluster's clients may wait for some seconds", () => Cluster.Require("CLIENT", "UNPAUSE"));
+        return true;
+    }
+
+    private void MakeSourceMaster(RaftInfo source)
+    {
+        if (source.IsReplica)
             Promote();
 
         // It may have been promoted by somebody else, or have restarted since. The cluster's data must then stay.
@@ -100,15 +119,6 @@ internal sealed class WayBack(MigrationSite given)
 
         _site.Try($"{Source} would restart as a replica", () => _site.Rewrite(Source));
         _site.Report($"{Source} is the master");
-        if (_site.Sentinels is { } sentinels)
-        {
-            _site.WaitDespiteFailures(MigrationSite.SentinelTimeout, () => SwitchSentinels(sentinels, master));
-            _site.Report($"the Sentinels name {master}");
-        }
-
-        CloseClients("normal", "pubsub");
-        _site.Try("the cluster's clients may wait for some seconds", () => Cluster.Require("CLIENT", "UNPAUSE"));
-        return true;
     }
 
     private void Promote()
@@ -214,8 +224,12 @@ internal sealed class WayBack(MigrationSite given)
 
         void Repoint(RemoteServer server)
         {
-            if (server.Info("replication") is { IsReplica: true } info && Cluster.Includes(info.Master))
-                server.Require(["REPLICAOF", .. RemoteServer.Words(master)]);
+            if (server.Info("replication") is not { IsReplica: true } info || !Cluster.Includes(info.Master))
+                return;
+            if (server == Source || server.Address == master)
+                throw new IOException("it has been made a replica again");
+
+            server.Require(["REPLICAOF", .. RemoteServer.Words(master)]);
         }
     }
 

@@ -212,6 +212,30 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
         Assert.That(await Cluster.Nodes[0].AskAsync("SET", "late", "1"), Does.StartWith("-READONLY"));
     }
 
+    /// <summary>A Sentinel that is replacing a node sends this order to each replica, one after the other.</summary>
+    [Test]
+    public async Task AnOldMaster_ThatIsDemotedOnTheWayBack_IsPromotedAgain()
+    {
+        await StartAsync(RealRedis.Redis8);
+        await new MigrateTool(Arguments).RunAsync(ExitCode.Success);
+        await AssertMovedAsync();
+        int promotions = 0;
+
+        await new MigrateTool(Arguments) { OnLine = DemoteOnceAsync }.RunAsync(ExitCode.Success, "--back");
+
+        Assert.That(promotions, Is.EqualTo(2));
+        await AssertReturnedAsync();
+
+        async Task DemoteOnceAsync(string line)
+        {
+            if (!line.EndsWith($"{Old.Master.Port} is the master", StringComparison.Ordinal) || ++promotions > 1)
+                return;
+
+            string port = $"{(await Cluster.LeaderAsync()).Port}";
+            Assert.That(await Old.Master.AskAsync("REPLICAOF", "127.0.0.1", port), Does.Contain("OK"));
+        }
+    }
+
     [Test]
     public async Task ACeleryWorker_AndIoredis_SeeOnlyClosedConnections_OnTheWayInAndBack()
     {
