@@ -18,7 +18,9 @@ namespace Raft.Storage.Serialization;
 /// <param name="serializer">The application's serializer.</param>
 /// <param name="owner">The class of the state machine.</param>
 /// <param name="logger">Gets warnings.</param>
-internal sealed class ValueCodec<T>(IRaftSerializer serializer, Type owner, Func<ILogger> logger)
+/// <param name="purpose">Decides how strictly images are read.</param>
+internal sealed class ValueCodec<T>(
+    IRaftSerializer serializer, Type owner, Func<ILogger> logger, ImagePurpose purpose = ImagePurpose.Value)
 {
     private readonly JsonRaftSerializer? _json = serializer as JsonRaftSerializer;
     private bool _checksUnknownMembers = true;
@@ -61,7 +63,7 @@ internal sealed class ValueCodec<T>(IRaftSerializer serializer, Type owner, Func
     public T DecodeImage(ReadOnlySpan<byte> bytes) => (T)Image!.Read(bytes[1..])!;
 
     private ImageFormat CreateImageFormat(JsonRaftSerializer json) =>
-        new(json.Describe(typeof(T), owner, ImagePurpose.Value), typeof(T), logger);
+        new(json.Describe(typeof(T), owner, purpose), typeof(T), logger);
 
     private byte[] EncodeImage(T value, ReadOnlySpan<byte> header) =>
         Image!.ToBytes(value, header.IsEmpty ? [ImageFormat.Marker] : [.. header, ImageFormat.Marker]);

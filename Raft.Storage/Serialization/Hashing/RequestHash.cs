@@ -46,6 +46,12 @@ internal sealed class RequestHash(ShapeCatalog catalog, bool isShort = false)
     /// <summary>The classes that the latest hash has named, with those names.</summary>
     public HashSet<(Shape Shape, string Name)> Classes { get; } = [];
 
+    /// <summary>Whether a local time counts as its moment in UTC, and not as the reading of its clock.</summary>
+    public bool ConvertsLocalTimes { get; init; }
+
+    /// <summary>Whether any value so far has had a local time.</summary>
+    public bool HasLocalTime { get; private set; }
+
     private Place Anything => field ??= new Place(catalog, typeof(object), "");
 
     private Utf8JsonWriter Json => field ??= new Utf8JsonWriter(_scalar, ImageWriter.Options);
@@ -174,6 +180,12 @@ internal sealed class RequestHash(ShapeCatalog catalog, bool isShort = false)
 
     private UInt128 HashScalar(object value, ScalarShape shape)
     {
+        if (value is DateTime { Kind: DateTimeKind.Local } local)
+        {
+            HasLocalTime = true;
+            value = ConvertsLocalTimes ? local.ToUniversalTime() : value;
+        }
+
         shape.Write(RestartJson(), Normalized(value));
         Json.Flush();
         return OfBytes(WithoutTrailingZeros(_scalar.WrittenSpan));

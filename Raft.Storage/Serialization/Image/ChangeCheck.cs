@@ -15,6 +15,8 @@ namespace Raft.Storage.Serialization;
 /// AddOtherKind   A set was stored without a comparer, say, but its field's initializer has one. That is harmless
 ///                if the writing program had assigned such a set itself, and not if the initializer has changed.
 /// AddAliased     An enum has an alias, such as Latest = V3. That is harmless unless it stood for V2 when stored.
+/// AddReplaced    An object of a row has a field that the class lacks, and lacks one of the class. That is harmless
+///                unless the field may have been renamed, and would then change its value.
 /// </code>
 /// </remarks>
 internal sealed class ChangeCheck(ImageFormat format)
@@ -22,6 +24,7 @@ internal sealed class ChangeCheck(ImageFormat format)
     private Dictionary<(ObjectShape Holder, string Name), bool>? _unknown; // true if any value is not zero
     private HashSet<(Slot Slot, Shape Shape)>? _otherKinds; // collections that differ from their initializers
     private HashSet<ScalarShape>? _aliased;
+    private Dictionary<(string Name, Slot Missing), (byte[] Stored, object? Initial)>? _replaced;
 
     /// <summary>The error for a stored field that this build's class lacks, with advice.</summary>
     public static SerializationException Lacks(ObjectShape shape, string name) => new(
@@ -37,13 +40,21 @@ internal sealed class ChangeCheck(ImageFormat format)
 
     public void AddAliased(ScalarShape shape) => (_aliased ??= []).Add(shape);
 
+    /// <summary>Records an unknown field with its JSON, and the value that a missing field has got.</summary>
+    public void AddReplaced(string name, byte[] stored, Slot missing, object? initial) =>
+        (_replaced ??= []).TryAdd((name, missing), (stored, initial));
+
     /// <param name="notes">The notes of the image, if it has any.</param>
+    /// <param name="classesOfRow">The classes of the objects that were read, if the image is that of a row.</param>
     /// <param name="isAdapted">Whether the image comes from the <see cref="ImageAdapter"/>.</param>
     /// <exception cref="SerializationException">Data would be lost, or would change its meaning.</exception>
-    public void Verify(JsonElement? notes, bool isAdapted)
+    public void Verify(JsonElement? notes, List<ObjectShape>? classesOfRow, bool isAdapted)
     {
         if (_unknown is not null)
-            EnsureUnknownMembersAreUnset(notes);
+            EnsureUnknownMembersAreUnset(notes, classesOfRow);
+
+        if (_replaced is not null)
+            EnsureNoRenameChangesAValue(notes);
 
         if (_otherKinds is not null || _aliased is not null)
             EnsureMeaningIsUnchanged(notes, isAdapted);
@@ -61,13 +72,32 @@ internal sealed class ChangeCheck(ImageFormat format)
                 + "the new one. To drop it, mark the type "
                 + "[JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Skip)].";
 
-    private void EnsureUnknownMembersAreUnset(JsonElement? notes)
+    private void EnsureUnknownMembersAreUnset(JsonElement? notes, List<ObjectShape>? classesOfRow)
     {
         foreach (((ObjectShape shape, string name), bool isNotZero) in _unknown!)
         {
             // A note says whether the member held data. Without one, any value but null, 0 and false counts as data.
-            if (ImageNotes.Find(notes, shape.Type, name, format.Catalog.Names) ?? isNotZero)
+            if (ImageNotes.Find(notes, shape.Type, name, MayHaveBeen) ?? isNotZero)
                 throw Lacks(shape, name);
+        }
+
+        // A table may be read through a second type, so the writer's class can be one that this build has too.
+        bool MayHaveBeen(string type) => classesOfRow is null
+            ? !format.Catalog.Names.Classes.Contains(type) : !classesOfRow.Exists(read => read.Type.Name == type);
+    }
+
+    private void EnsureNoRenameChangesAValue(JsonElement? notes)
+    {
+        foreach (((string name, Slot missing), (byte[] stored, object? initial)) in _replaced!)
+        {
+            if (!format.Renames.WouldChange(stored, missing, initial, notes))
+                continue;
+
+            throw new SerializationException(
+                $"The data has a field '{name}' in place of {missing.Field.DeclaringType!.DisplayName()}{missing.Name}"
+                + ", whose initial value differs from the stored one. If it was renamed, add "
+                + $"[JsonPropertyName(\"{name}\")] to the new one. To drop it, mark the type "
+                + "[JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Skip)].");
         }
     }
 

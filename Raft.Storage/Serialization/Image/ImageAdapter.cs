@@ -88,7 +88,7 @@ internal sealed class ImageAdapter(
                 if (place is Slot && shape is CollectionShape items and not FrozenShape)
                     ReplaceLostComparer(_graph.Unwrap(stored), items, place);
 
-                if (catalog.Purpose == ImagePurpose.State)
+                if (catalog.Purpose is ImagePurpose.State or ImagePurpose.Row)
                     Loss ??= DescribeLostComparer(_graph.Unwrap(stored), shape, place);
 
                 WriteContent(_graph.Follow(stored), shape, Member(stored, ImageFormat.Type)?.GetString(), isShared);
@@ -365,16 +365,24 @@ internal sealed class ImageAdapter(
             Slot? slot = shape.TryFind(field.Name, out int index) ? shape.Slots.ElementAtOrDefault(index)
                 : FindRespelledSlot(value, shape, field.Name);
 
-            // For a field that this build lacks, write only whether it held data.
             json.WritePropertyName(slot?.StoredName ?? field.Name);
             if (slot is null)
-                json.WriteBooleanValue(!ImageNotes.IsZero(JsonMarshal.GetRawUtf8Value(field.Value)));
+                WriteUnknown(field.Value);
             else if (!TryWriteConverted(field.Value, shape.FindFormerConverter(slot, field.Name)))
                 Write(field.Value, slot);
         }
 
         if (shape.Collection is { } collection)
             WriteItems(value, _graph.ItemsOf(Bare(value)), collection, collection.Key, isShared: false);
+    }
+
+    // Writes the value of a field that this build lacks. Its ids must not be taken for those of the new image.
+    private void WriteUnknown(JsonElement value)
+    {
+        if (JsonMarshal.GetRawUtf8Value(value).IndexOf("\"$id\""u8) < 0)
+            Copy(value);
+        else
+            json.WriteRawValue("{}"u8);
     }
 
     // The slot whose name is another spelling of a stored name, unless the value has data for that slot too.

@@ -84,6 +84,8 @@ internal sealed class ImageFormat
 
     public StaticContents Statics => field ??= new StaticContents(this);
 
+    public RenameCheck Renames => field ??= new RenameCheck(this);
+
     /// <summary>
     /// Records the code, such as lambda comparers, in the state machine's initial state. Every node has that state, so
     /// an image can store such code as the name of its member there. Call this before writing or reading any image.

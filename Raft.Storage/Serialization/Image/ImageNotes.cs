@@ -55,15 +55,17 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
 
     /// <summary>
     /// The note on a member: true if it was set, false if it may be dropped, and null if there is no note. If there is
-    /// none under the holder's name, the class may have been renamed, so the notes on this member in all unknown
-    /// classes count. The result is then true if any of them is true, and false if all of them are false.
+    /// none under the holder's name, the object was stored as another class, so the notes on this member in all classes
+    /// count that the holder may have been. The result is then true if any is true, and false if all are false.
     /// </summary>
-    public static bool? Find(JsonElement? stored, Type holder, string member, TypeNames names) =>
-        stored is not { } notes ? null : FindInNotes(notes, holder, member, names);
+    public static bool? Find(JsonElement? stored, Type holder, string member, Func<string, bool> mayHaveBeen)
+    {
+        if (stored is not { } notes)
+            return null;
 
-    private static bool? FindInNotes(JsonElement notes, Type holder, string member, TypeNames names) =>
-        notes.TryGetProperty(NameOf(holder, member), out JsonElement own) ? own.GetBoolean()
-        : FindInUnknownClasses(notes, member, names);
+        return notes.TryGetProperty(NameOf(holder, member), out JsonElement own)
+            ? own.GetBoolean() : FindInOtherClasses(notes, member, mayHaveBeen);
+    }
 
     /// <summary>
     /// Tells why a stored collection differs from what this build's initializer creates. True: the application assigned
@@ -226,12 +228,11 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     /// <summary>Whether the highest flag is UnsetButNotZero, so that the note is false.</summary>
     private static bool IsNotedAsIgnorable(Seen seen) => seen is > Seen.Unset and < Seen.SetToZero;
 
-    /// <summary>Combines the notes "X.member" of all classes X that this build lacks, as described at Find.</summary>
-    private static bool? FindInUnknownClasses(JsonElement notes, string member, TypeNames names)
+    /// <summary>Combines the notes "X.member" of several classes X, as described at Find.</summary>
+    private static bool? FindInOtherClasses(JsonElement notes, string member, Func<string, bool> mayHaveBeen)
     {
         List<JsonValueKind> verdicts = notes.EnumerateObject()
-            .Where(note => note.Name.Split('.', 2) is [var type, var name] && name == member
-                && !names.Classes.Contains(type))
+            .Where(note => note.Name.Split('.', 2) is [var type, var name] && name == member && mayHaveBeen(type))
             .Select(note => note.Value.ValueKind).Distinct().ToList();
         return verdicts.Contains(JsonValueKind.True) ? true
             : verdicts is [JsonValueKind.False] ? false

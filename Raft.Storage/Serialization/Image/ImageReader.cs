@@ -38,6 +38,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private GraphCompletion? _completion;
     private ChangeCheck? _changes; // signs of changed types, which are judged by the writer's notes at the end
     private JsonElement? _notes;
+    private List<ObjectShape>? _classesOfRow; // of the objects that were read; null unless the image is that of a row
 
     // The collection just read, if its holder's constructor supplies its comparer. BuildOrDefer sets this field, and
     // ReadFields takes and clears it.
@@ -58,6 +59,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
     // True for a stored or an adapted image, and false for a copy.
     private bool MayBeFromOtherBuild => passed is null || IsAdapted;
+
+    private bool IsRow => format.Catalog.Purpose == ImagePurpose.Row;
 
     private GraphCompletion Completion => _completion ??= new GraphCompletion(format.Catalog);
 
@@ -86,7 +89,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
 
         Path.Start = null; // the path of an error begins at the root again
-        _changes?.Verify(_notes, IsAdapted);
+        _changes?.Verify(_notes, _classesOfRow, IsAdapted);
         _withFieldsInData?.ForEach(static one => AddedFields.TakeFromData(one.Exception, one.Shape));
         _completion?.Run();
         return root;
@@ -395,7 +398,10 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         Slot[] slots = shape.Slots;
         bool[]? isStored = null; // for each slot; null while the fields arrive in the order of the slots
         List<(int Slot, PendingCollection Collection)>? needComparers = null;
+        List<(string Name, byte[] Json)>? unknown = null;
         PendingCollection? items = null;
+        if (IsRow && !(_classesOfRow ??= []).Contains(shape))
+            _classesOfRow.Add(shape);
 
         // slotsInOrder counts the leading fields that arrive in this build's order, and so need no lookup by name.
         // codeSlots counts the fields that hold code, which is left to the constructor.
@@ -418,7 +424,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             }
             else
             {
-                index = EnterOrSkipField(ref json, shape, isStored ??= FlagFirst(slots.Length, slotsInOrder));
+                isStored ??= FlagFirst(slots.Length, slotsInOrder);
+                index = EnterOrSkipField(ref json, shape, isStored, ref unknown);
             }
 
             if (index == ObjectShape.Dropped)
@@ -446,6 +453,9 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             Initialize(shape, target, isStored ?? FlagFirst(slots.Length, slotsInOrder), needComparers ?? []);
         }
 
+        if (unknown is not null && lacksMembers)
+            RecordReplaced(unknown, slots, isStored!, target);
+
         if (shape.Collection is not null)
             BuildOrDefer(items ?? throw Mismatch(shape.Collection));
 
@@ -471,11 +481,21 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
     }
 
+    private void RecordReplaced(List<(string Name, byte[] Json)> unknown, Slot[] slots, bool[] isStored, object target)
+    {
+        foreach (Slot missing in slots.Where((_, index) => !isStored[index]))
+        {
+            foreach ((string name, byte[] stored) in unknown)
+                Changes.AddReplaced(name, stored, missing, missing.Field.GetValue(target));
+        }
+    }
+
     /// <summary>
     /// Moves to a field's value, and returns the index of its slot. If this build ignores or lacks the field, skips the
-    /// value and returns Dropped.
+    /// value and returns Dropped. In a row, a field that the class lacks is also added to the list.
     /// </summary>
-    private int EnterOrSkipField(ref JsonCursor json, ObjectShape shape, bool[] isStored)
+    private int EnterOrSkipField(
+        ref JsonCursor json, ObjectShape shape, bool[] isStored, ref List<(string Name, byte[] Json)>? unknown)
     {
         string name = json.GetString();
         json.Next();
@@ -497,7 +517,11 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         // An unknown field that held data makes the read fail at the end, unless the application lets the type skip
         // such fields. That permission does not count for a third-party class (IsForeign).
         if (!isKnown && (!shape.SkipsUnknownMembers || shape.Package is { IsForeign: true }))
+        {
             Changes.AddUnknown(shape, name, hasData: !ImageNotes.IsZero(value));
+            if (IsRow)
+                (unknown ??= []).Add((name, value.ToArray()));
+        }
 
         KeepSharedObjectsOf(value);
         return ObjectShape.Dropped;

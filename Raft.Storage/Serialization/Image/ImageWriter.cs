@@ -95,6 +95,9 @@ internal sealed class ImageWriter(ImageFormat format, Func<object, Type, object>
 
     private bool DescribesStatic => DescribedStatic is not null;
 
+    // In a row, the content of a constant is read like any other value, and so it must say which members are unset.
+    private bool NotesMembers => _takesNotes || (DescribesStatic && _catalog.Purpose == ImagePurpose.Row);
+
     public static void WriteLayout(Utf8JsonWriter json, int[] layout)
     {
         json.WriteStartArray(ImageFormat.Layout);
@@ -385,7 +388,7 @@ internal sealed class ImageWriter(ImageFormat format, Func<object, Type, object>
         BeginWrapper(typeName, id);
 
         // The notes tell which fields still have their initial values, so that a build without them may drop them.
-        InitialValue?[]? initial = _takesNotes ? shape.InitialValues : null;
+        InitialValue?[]? initial = NotesMembers ? shape.InitialValues : null;
         if (initial is not null)
             _notes.AddHolder(shape);
 

@@ -103,7 +103,7 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
     private static bool IsDefaultOf(Slot slot, object? value) =>
         value is null ? slot.IsReference : !slot.AllowsNull && IsZero(value);
 
-    private static bool IsEmpty(object value, ShapeCatalog catalog) => catalog.Of(value.GetType()) switch
+    public static bool IsEmpty(object value, ShapeCatalog catalog) => catalog.Of(value.GetType()) switch
     {
         CollectionShape items => value is ICollection counted ? counted.Count == 0 : !items.Entries(value).Any(),
         // A struct around one array, such as an ImmutableArray.

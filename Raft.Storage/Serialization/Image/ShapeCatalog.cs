@@ -18,6 +18,12 @@ internal enum ImagePurpose
     /// <summary>A command, a stored result or a dictionary value. A query in it is stored as its elements.</summary>
     Value,
 
+    /// <summary>
+    /// A value or a result in a store. It is like <see cref="Value"/>, but a reader refuses what it could read only
+    /// with another meaning. That would not do for a command, which every later build must be able to replay.
+    /// </summary>
+    Row,
+
     /// <summary>A copy of a result within the process. It shares what is immutable or cannot be stored.</summary>
     Copy,
 }

@@ -95,12 +95,16 @@ internal sealed class StaticContents(ImageFormat format)
 
     /// <summary>
     /// Whether the contents match, apart from added members. A static instance that gains a member must keep its
-    /// identity, because programs compare other values with it.
+    /// identity, because a replay compares other values with it. A row gains no member.
     /// </summary>
     private bool MatchAndWarn(string name, byte[] own, ReadOnlySpan<byte> stored)
     {
         if (stored.SequenceEqual(own))
             return true;
+
+        // Release 0.15.0 wrote no notes after the content, so the closing bracket is not compared.
+        if (format.Catalog.Purpose == ImagePurpose.Row)
+            return own.StartsWith(stored[..^1]);
 
         JsonElement one = JsonElement.Parse(own, ImageFormat.AnyDepth);
         JsonElement other = JsonElement.Parse(stored, ImageFormat.AnyDepth);

@@ -40,8 +40,8 @@ internal sealed class StaticInstances
 
         // In a command, result or dictionary value, a static array or .NET collection is stored as ordinary data. The
         // caller may reuse it as a buffer, so the replicated state must not get that very instance.
-        bool isBuffer = catalog.Purpose == ImagePurpose.Value && (type.IsArray || type.IsFramework())
-            && type.IsAssignableTo(typeof(IEnumerable));
+        bool isBuffer = catalog.Purpose is ImagePurpose.Value or ImagePurpose.Row
+            && (type.IsArray || type.IsFramework()) && type.IsAssignableTo(typeof(IEnumerable));
         IEnumerable<FieldInfo> ofRelatedClasses = type.SelfAndBases().Union(catalog.Names.Reached)
             .Where(holder => !holder.IsFramework() && holder.Assembly != typeof(StaticInstances).Assembly)
             .SelectMany(FieldsOf);
