@@ -15,6 +15,9 @@ internal interface INodeBound<TResult>
     /// </summary>
     string? SnapshotLoss => null;
 
+    /// <summary>What else makes the node's health check degraded; null if nothing does. Read by any thread.</summary>
+    string? Warning => null;
+
     /// <summary>Whether the state is immutable, so that a refused command can be undone. Read once.</summary>
     bool CanUndoCommands => false;
 

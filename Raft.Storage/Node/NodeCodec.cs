@@ -77,7 +77,10 @@ internal readonly record struct NodeAnswer(NodeReply Reply, string Text = "", in
 internal static class NodeCodec
 {
     /// <summary>The protocol of this release. <see cref="ClusterProtocol"/> decides which one a cluster uses.</summary>
-    public const int NewestProtocol = 10;
+    public const int NewestProtocol = 11;
+
+    /// <summary>A store's commits name their application version and remove expired keys, and it has a limit.</summary>
+    public const int BoundedStoreProtocol = 11;
 
     /// <summary>The oldest protocol of a peer: that of release 0.15.0. Older stored data opens too.</summary>
     public const int OldestProtocol = 10;
@@ -171,6 +174,10 @@ internal static class NodeCodec
         queue.Append(PeerCodec.HeaderSize + (3 * 4), report, static (span, in r) =>
             PeerCodec.Begin(span, PeerFrame.VersionReport)
                 .Put(r.ReadyVersion).Put(r.Oldest).Put(r.RetiresBefore).End());
+
+    public static void WriteCapacity(IFrameQueue queue, long bytes) =>
+        queue.Append(PeerCodec.HeaderSize + 8, bytes, static (span, in b) =>
+            PeerCodec.Begin(span, PeerFrame.StoreCapacity).Put(b).End());
 
     public static VersionReport ReadVersionReport(ref ByteReader reader) =>
         new(ReadyVersion: reader.Int(), Oldest: reader.Int(), RetiresBefore: reader.Int());

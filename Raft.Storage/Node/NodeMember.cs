@@ -19,6 +19,8 @@ internal sealed class NodeMember
     // Callers retry a deferred proposal just as they do when there is no leader.
     private const ProposeResult RetryLater = ProposeResult.NotLeader;
 
+    private static readonly long ShareOfHeapForLog = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 16;
+
     private readonly RaftNodeOptions _options;
     private readonly ILogger _logger;
     private readonly RaftDriver<Request> _driver;
@@ -49,12 +51,18 @@ internal sealed class NodeMember
         _network = new NodeNetwork(options, this, tracing, logger);
         _protocol = new ClusterProtocol(options, _network, logger);
         ApplicationUpgrades = new ApplicationUpgrades(this, options.ApplicationVersion);
+        Capacities = new PeerReports<long>(_network, NodeCodec.WriteCapacity);
         ReplicaOptions settings = new()
         {
             ProposalHeader = ProposalEntries.Header,
             PoolsPayloads = poolsPayloads,
             IsolatesPayloads = Platform.IsSimulated, // so that using a released payload throws
-            ConfigureLog = static log => log with { SharesThreads = true, FirstSegmentBytes = FirstSegmentBytes },
+            ConfigureLog = static log => log with
+            {
+                SharesThreads = true,
+                FirstSegmentBytes = FirstSegmentBytes,
+                MaxCacheBytes = Math.Min(log.MaxCacheBytes, ShareOfHeapForLog),
+            },
             SharesClock = true,
             DigestSource = digests,
             TimeProvider = options.TimeProvider,
@@ -90,6 +98,9 @@ internal sealed class NodeMember
 
     /// <summary>Raises the application version, and may defer requests meanwhile.</summary>
     public ApplicationUpgrades ApplicationUpgrades { get; }
+
+    /// <summary>The size of the store that each member can hold.</summary>
+    public PeerReports<long> Capacities { get; }
 
     /// <summary>All members speak Protocol.Required, which therefore decides which features may be used.</summary>
     public ProtocolRange Protocol => _protocol.Range;
@@ -337,6 +348,9 @@ internal sealed class NodeMember
                 return true;
             case PeerFrame.VersionReport:
                 ApplicationUpgrades.OnReport(server, from, NodeCodec.ReadVersionReport(ref reader));
+                return true;
+            case PeerFrame.StoreCapacity:
+                Capacities.Receive(from, reader.Long());
                 return true;
             default:
                 return false;

@@ -89,9 +89,18 @@ internal sealed class NodeMeter : IDisposable
 
     public void Dispose() => _meter.Dispose();
 
-    private void AddGauge<T>(string name, Func<T> read, string description, string? unit = null)
+    public void AddGauge<T>(string name, Func<T> read, string description, string? unit = null)
         where T : struct =>
         _meter.CreateObservableGauge(name, () => new Measurement<T>(read(), _measurementTags), unit, description);
+
+    /// <summary>Creates a gauge with several values, which one tag tells apart.</summary>
+    public void AddGauges(
+        string name, Func<IEnumerable<(KeyValuePair<string, object?> Tag, long Value)>> read, string description,
+        string? unit = null) =>
+        _meter.CreateObservableGauge(name, () => read().Select(Measure), unit, description);
+
+    private Measurement<long> Measure((KeyValuePair<string, object?> Tag, long Value) one) =>
+        new(one.Value, (KeyValuePair<string, object?>[])[one.Tag, .. _measurementTags]);
 
     /// <summary>A call in progress. It counts as failed unless <see cref="Succeeded"/> is called.</summary>
     public sealed class Call(NodeMeter meter, string kind, Activity? activity) : IDisposable

@@ -268,6 +268,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <inheritdoc cref="INodeBound{TResult}.SnapshotLoss"/>
     internal string? SnapshotLoss => _typed?.SnapshotLoss;
 
+    /// <inheritdoc cref="INodeBound{TResult}.Warning"/>
+    internal string? StateMachineWarning => _typed?.Warning;
+
     /// <summary>Whether the node is disposed of, and none of its threads still runs the state machine.</summary>
     internal bool HasReleasedStateMachine { get; private set; }
 

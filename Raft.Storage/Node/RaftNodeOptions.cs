@@ -226,13 +226,10 @@ public sealed record RaftNodeOptions
     /// <summary>Whether a store runs each function a second time, so that a test notices its side effects.</summary>
     internal bool RunsFunctionsTwice { get; init; }
 
-    /// <summary>The newest protocol that the node speaks. Only tests raise it, to stand for a later release.</summary>
-    internal int NewestProtocol { get; init; } = NodeCodec.NewestProtocol;
-
     /// <summary>
     /// The protocol up to which the node lets its cluster upgrade. It still speaks any that its cluster requires.
     /// </summary>
-    internal int MaxProtocol => AllowDowngrade ? NodeCodec.OldestProtocol : NewestProtocol;
+    internal int MaxProtocol => AllowDowngrade ? NodeCodec.OldestProtocol : NodeCodec.NewestProtocol;
 
     /// <summary>Where the files are; null for the system's disk.</summary>
     internal IDisk? Disk { get; init; }

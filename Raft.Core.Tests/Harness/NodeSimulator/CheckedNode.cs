@@ -152,7 +152,6 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
         Timeout = Settings.Timeout,
         SnapshotInterval = Settings.SnapshotInterval,
         ScrubInterval = TimeSpan.FromSeconds(1),
-        NewestProtocol = NodeCodec.NewestProtocol + 1, // so that there is always a protocol to hold back and to raise
         AllowDowngrade = Id == Settings.Nodes && !_isUpgraded && Settings.AllowsDowngrade,
         TimeProvider = new LateTimers(options.TimeProvider, Settings.TimerDelay),
         Raft = options.Raft with

@@ -7,17 +7,17 @@ using Raft.Storage.Testing;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Nodes of an older release take part only while they understand every entry.</summary>
-/// <remarks>Nodes that speak one protocol more than this release stand for the next release.</remarks>
+/// <remarks>Nodes that allow a downgrade stand for the previous release.</remarks>
 [Category("Long")]
 public sealed class ClusterProtocolTests
 {
-    private const int Later = NodeCodec.NewestProtocol + 1;
+    private const int Newest = NodeCodec.NewestProtocol;
 
     [Test]
     public async Task OlderNodes_AreAccepted_UntilTheLastMemberIsUpgraded()
     {
         await using TestCluster cluster = new(4);
-        RaftNodeOptions current = cluster.Options with { Members = cluster.Addresses[..3], NewestProtocol = Later };
+        RaftNodeOptions current = cluster.Options with { Members = cluster.Addresses[..3] };
         cluster.Options = current;
         await cluster.StartAsync(0, 1);
         cluster.Options = current with { AllowDowngrade = true };
@@ -34,9 +34,9 @@ public sealed class ClusterProtocolTests
         cluster.Options = current;
         await cluster.StartAsync(2);
         await TestCluster.UntilAsync(
-            () => Enumerable.Range(0, 3).All(node => cluster[node].Member.Protocol.Required == Later));
+            () => Enumerable.Range(0, 3).All(node => cluster[node].Member.Protocol.Required == Newest));
         await cluster.StopAsync(2);
-        Assert.That(StoredProtocol(cluster, 2), Is.EqualTo(Later), "the previous release refuses it");
+        Assert.That(StoredProtocol(cluster, 2), Is.EqualTo(Newest), "the previous release refuses it");
 
         cluster.Options = current with { AllowDowngrade = true };
         await cluster.StartAsync(2);
@@ -44,7 +44,7 @@ public sealed class ClusterProtocolTests
         NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(
             new(MembershipChange.Join, cluster.Addresses[3], NodeCodec.OldestProtocol));
         Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused));
-        Assert.That(answer.Text, Does.Contain($"requires protocol {Later}"));
+        Assert.That(answer.Text, Does.Contain($"requires protocol {Newest}"));
     }
 
     [Test]
@@ -52,11 +52,11 @@ public sealed class ClusterProtocolTests
     {
         using LogLines log = new();
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
-        cluster.Options = cluster.Options with { LoggerFactory = log, NewestProtocol = Later };
+        cluster.Options = cluster.Options with { LoggerFactory = log };
         await cluster.StartAsync(0, 1, 2);
         await cluster[2].ProposeAsync(TestCounters.Add(1, 1));
         await TestCluster.UntilAsync(
-            () => Enumerable.Range(0, 3).All(node => cluster[node].Member.Protocol.Required == Later));
+            () => Enumerable.Range(0, 3).All(node => cluster[node].Member.Protocol.Required == Newest));
         await cluster.StopAsync(2);
         using (ReplicaFiles files = OpenFiles(cluster, 2))
             files.RequireProtocol(NodeCodec.OldestProtocol);
@@ -88,7 +88,7 @@ public sealed class ClusterProtocolTests
         using (ReplicaFiles files = options.OpenFiles())
         {
             files.SaveIdentity("cluster", 1, isFounding: true);
-            files.RequireProtocol(Later);
+            files.RequireProtocol(Newest + 1);
         }
 
         Assert.That(() => RaftNode.StartAsync(options, new TestCounters()),

@@ -21,7 +21,7 @@ internal sealed class RememberedStateTests
         int id = first.Node.NodeId;
         first.Disk.ReportedFreeBytes = 0;
         cluster.RunFor(3000);
-        Assert.That(TablesWith(id), Has.Some.StartsWith("FullDiskPolicy").And.Some.StartsWith("VersionReports"));
+        Assert.That(TablesWith(id), Has.Some.StartsWith("FullDiskPolicy").And.Some.StartsWith("PeerReports"));
 
         Remove(first);
         for (int i = 0; i < 3; i++)
@@ -44,13 +44,10 @@ internal sealed class RememberedStateTests
     [Test]
     public void AMemberThatStartsSlowly_LearnsTheProtocol([Values(0, 1500)] int syncMilliseconds)
     {
-        const int later = NodeCodec.NewestProtocol + 1;
-        using SimulatedNodes<long> cluster =
-            SimulatedNodes.Start(1, _ => new TestCounters(), options => options with { NewestProtocol = later });
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new TestCounters());
         SimulatedRaftNode<long> joiner = cluster.AddNode();
         joiner.ConfigureNode = options => options with
         {
-            NewestProtocol = later,
             Disk = new SlowLeaseDisk(options.Disk!, syncMilliseconds),
             Raft = options.Raft with { LeaseReads = true },
         };
@@ -58,7 +55,7 @@ internal sealed class RememberedStateTests
         cluster.RunUntil(() => joiner.Node.Member.Replica.IsStarted);
         cluster.RunFor(5000);
 
-        Assert.That(joiner.Node.Member.Protocol.Required, Is.EqualTo(later));
+        Assert.That(joiner.Node.Member.Protocol.Required, Is.EqualTo(NodeCodec.NewestProtocol));
     }
 
     [Test]

@@ -26,6 +26,9 @@ internal abstract class SimulatedMachine(SimulatedWorld world, int id)
     /// <summary>How far the wall clock is ahead.</summary>
     public TimeSpan ClockSkew { get; set; }
 
+    /// <inheritdoc cref="ISimulatedPlatform.Heap"/>
+    public Func<(long Limit, long Live)>? Heap { get; set; }
+
     /// <summary>How late each sync of the log begins. The node cannot measure that.</summary>
     public TimeSpan SyncDelay { get; set; }
 

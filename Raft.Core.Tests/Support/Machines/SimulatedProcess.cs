@@ -69,6 +69,8 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
 
     public byte[]? MarkFile => IsAlive ? Machine.MarkFile : null;
 
+    public (long Limit, long Live)? Heap => Machine.Heap?.Invoke();
+
     public int? LongAppendBytes => _world.Settings.LongAppendBytes;
 
     public int? LargeProposalBytes => _world.Settings.LargeProposalBytes;

@@ -28,6 +28,9 @@ internal interface ISimulatedPlatform
     /// </summary>
     byte[]? MarkFile => null;
 
+    /// <summary>The heap's limit, and the bytes of its live objects; null if memory is no concern.</summary>
+    (long Limit, long Live)? Heap => null;
+
     /// <summary>
     /// The size from which an AppendEntries uses a second connection, so that it delays no heartbeat; null for the
     /// production value.

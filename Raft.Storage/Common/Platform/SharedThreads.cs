@@ -46,6 +46,9 @@ internal sealed class SharedThreads
 
     public string Name => _name;
 
+    /// <summary>No thread is added while so many compute, as opposed to waiting.</summary>
+    public int MaxRunning { get; init; } = int.MaxValue;
+
     public int ThreadCount
     {
         get
@@ -117,7 +120,8 @@ internal sealed class SharedThreads
             if (_queue.TryPeek(out (Action, long QueuedAt) oldest) && now - oldest.QueuedAt >= StallMilliseconds)
             {
                 int progressing = _workers.Count(worker => now - worker.Since < StallMilliseconds);
-                int newThreads = Math.Clamp(_limit - progressing, 1, _queue.Count);
+                int allowed = MaxRunning - _workers.Count(worker => !worker.IsWaiting);
+                int newThreads = Math.Min(Math.Clamp(_limit - progressing, 1, _queue.Count), allowed);
                 for (int i = 0; i < newThreads; i++)
                     StartWorker(now);
             }
@@ -178,9 +182,12 @@ internal sealed class SharedThreads
         private readonly Wakeup _wakeup = new();
         private volatile Action? _job;
         private volatile bool _isRetired;
+        private volatile Thread? _thread;
 
         /// <summary>When this worker got its job, or became idle. Used under the pool's lock.</summary>
         public long Since { get; private set; }
+
+        public bool IsWaiting => _thread?.ThreadState.HasFlag(ThreadState.WaitSleepJoin) == true;
 
         public void Assign(Action? job, long now)
         {
@@ -198,6 +205,7 @@ internal sealed class SharedThreads
 
         public void Run()
         {
+            _thread = Thread.CurrentThread;
             Func<bool> hasWork = () => _job is not null || _isRetired;
             while (!_isRetired)
             {

@@ -9,7 +9,7 @@ namespace Raft.Storage;
 /// Checks that a node can serve a linearizable read. A stopped node is always unhealthy. A running node that cannot
 /// serve the read reports the registration's <c>failureStatus</c>. With the default status, this is a readiness check.
 /// With <see cref="HealthStatus.Degraded"/>, only a stopped node is unhealthy, which makes it a liveness check.
-/// A node that serves is degraded while something needs an operator, such as differing states or a slow or full disk.
+/// A node that serves is degraded while something needs an operator, such as a nearly full store or a slow disk.
 /// </summary>
 /// <remarks>
 /// A check that has the name of a node checks that node. Any other checks the node without a name, or if there is none,
@@ -88,6 +88,9 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
         RaftReplica replica = node.Member.Replica;
         if (node.SnapshotLoss is { } loss)
             yield return $"A snapshot would not restore the state, so the log grows: {loss}";
+
+        if (node.StateMachineWarning is { } ofStateMachine)
+            yield return ofStateMachine;
 
         if (replica.Digests.OpenDifference is { } found)
             yield return $"The states of nodes {string.Join(", ", found.Differing)} differ at entry {found.Index}.";

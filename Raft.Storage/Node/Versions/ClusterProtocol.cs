@@ -32,11 +32,11 @@ internal sealed class ClusterProtocol(RaftNodeOptions options, NodeNetwork netwo
     public void Load(ReplicaFiles files)
     {
         int required = files.Identity.RequiredProtocol;
-        if (required > options.NewestProtocol)
+        if (required > NodeCodec.NewestProtocol)
         {
             throw new StorageException(
                 $"This node's cluster was upgraded to protocol {required}; this release of Raft.Storage speaks "
-                + $"{options.NewestProtocol}. Start the newer release.");
+                + $"{NodeCodec.NewestProtocol}. Start the newer release.");
         }
 
         _files = files;
@@ -73,7 +73,7 @@ internal sealed class ClusterProtocol(RaftNodeOptions options, NodeNetwork netwo
     public void Require(int version)
     {
         Affinity.Require(ThreadRole.Consensus);
-        if (version > options.NewestProtocol)
+        if (version > NodeCodec.NewestProtocol)
             throw new FormatException($"The peer requires protocol {version}, which this release does not speak.");
 
         if (version <= _required)
