@@ -44,10 +44,16 @@ public sealed class RaftEntryFailedException(long index, Exception cause) : Exce
 }
 
 /// <summary>
-/// A subscription from <see cref="RaftNode{TResult}.Watch"/> has ended, because it would have missed entries or its
-/// node has stopped. Read the state, and watch again.
+/// A watch has ended, because it would have missed changes, or its node has stopped or is cut off from the majority.
 /// </summary>
-public sealed class RaftWatchEndedException(string reason) : Exception($"The watch has ended: {reason}.");
+public sealed class RaftWatchEndedException(string reason) : Exception($"The watch has ended: {reason}.")
+{
+    /// <summary>
+    /// The version after which a new watch continues this one without a gap, on any node. Null if none can: then read
+    /// the state again, or watch a store without a version.
+    /// </summary>
+    public long? ResumeAfterVersion { get; init; }
+}
 
 /// <summary>
 /// The outcome of a call to a node is unknown: it may have taken effect, may do so later, or may never do so. Retry a

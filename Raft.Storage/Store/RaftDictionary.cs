@@ -125,7 +125,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         ArgumentNullException.ThrowIfNull(key);
         ArgumentOutOfRangeException.ThrowIfNegative(expectedVersion ?? 0, nameof(expectedVersion));
         byte[] command = DictionaryCommand.Encode(key, expectedVersion ?? DictionaryCommand.AnyVersion, removes: true);
-        return await Node.ProposeEntryAsync(command, token: null, cancellationToken).ConfigureAwait(false) != Unchanged;
+        return await ProposeAsync(command, cancellationToken).ConfigureAwait(false) != Unchanged;
     }
 
     /// <summary>
@@ -137,16 +137,15 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     /// <param name="afterVersion">The stream begins after this version. Null: it begins with the existing
     /// items.</param>
     /// <param name="cancellationToken">Ends the stream with an <see cref="OperationCanceledException"/>.</param>
-    /// <exception cref="RaftWatchEndedException">The node has stopped or is cut off from the majority: resume on
-    /// another. Or the version is no longer kept, or was lost in a restore: begin again with
-    /// <see cref="ViewAsync"/>.</exception>
+    /// <exception cref="RaftWatchEndedException">The node has stopped or is cut off from the majority, or the version
+    /// is no longer kept. <see cref="RaftWatchEndedException.ResumeAfterVersion"/> says how to go on.</exception>
     public async IAsyncEnumerable<RaftDictionaryItem<TValue>> WatchAsync(
         string prefix = "", long? afterVersion = null,
         [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(prefix);
-        await foreach ((StoreItem change, _) in _engine.WatchAsync(RangeOf(prefix), afterVersion, cancellationToken)
-            .ConfigureAwait(false))
+        await foreach ((StoreItem change, _) in _engine.Watches
+            .WatchAsync(StoreItem.DictionaryTable, prefix, afterVersion, cancellationToken).ConfigureAwait(false))
         {
             yield return Decode(change);
         }
@@ -157,6 +156,15 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     void INodeBound<long>.Reset() => _engine.Reset();
 
     void INodeBound<long>.CheckPayload(ReadOnlyMemory<byte> payload) => _ = new DictionaryCommand(payload.Span);
+
+    string? INodeBound<long>.Warning => _engine.Capacity.Warning;
+
+    // Other members may be stores already, whose transactions every node validates.
+    int IStateMachine<long>.ActiveVersion
+    {
+        get => _engine.ApplicationVersion;
+        set => _engine.ApplicationVersion = value;
+    }
 
     bool IStateMachine<long>.KeepsPayloads => false;
 
@@ -182,13 +190,20 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         byte[] header = DictionaryCommand.Encode(key, expectedVersion, removes: false);
         try
         {
-            return Node.ProposeEntryAsync(_values.Encode(value, header), token: null, cancellation);
+            return ProposeAsync(_values.Encode(value, header), cancellation);
         }
         catch (SerializationException exception)
         {
             return Task.FromException<long>(exception);
         }
     }
+
+    private Task<long> ProposeAsync(byte[] command, CancellationToken cancellation) =>
+        UnlessFullAsync(Node.ProposeEntryAsync(command, token: null, cancellation));
+
+    private async Task<long> UnlessFullAsync(Task<long> result) =>
+        await result.ConfigureAwait(false) is not CommitVerdict.Full and long version
+            ? version : throw _engine.Capacity.Full();
 
     private RaftDictionaryItem<TValue> Decode(StoreItem change) => new(
         change.Key, change.Value is null ? default! : _values.Decode(change.Value), change.Version,

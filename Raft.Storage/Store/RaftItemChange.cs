@@ -6,7 +6,8 @@ namespace Raft.Storage;
 /// <param name="Value">A copy of the new value; the type's default if the key was removed.</param>
 /// <param name="Version">
 /// The sequence number of the change. One counter, starting at 1, numbers the changes of all tables. It jumps ahead
-/// when a backup is restored.
+/// when a backup is restored. The last of the existing items has the store's version instead, if a watch could not
+/// resume from its own.
 /// </param>
 /// <param name="IsRemoved">Whether the key was removed or has expired.</param>
 /// <param name="EndsTransaction">

@@ -28,7 +28,6 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     private readonly ValueCodecs _codecs;
     private readonly Lock _lock = new();
     private volatile Committer? _committer; // created at the first transaction, so a node without any ignores turns
-    private volatile int _activeVersion;
 
     /// <summary>
     /// Creates an empty store with the default JSON options. A trimmed program can use it for strings, bytes and common
@@ -71,16 +70,33 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     } = TimeSpan.FromHours(1);
 
     /// <summary>
-    /// The application version in force (<see cref="RaftNodeOptions.ApplicationVersion"/>), which all members' builds
-    /// support. Wait for it before you store what an earlier build cannot read.
+    /// The size at which the store is full, and refuses to grow. A row counts as its value, two bytes for each
+    /// character of its key, and 160 bytes. Default: null, so that the store is full once most nodes' heaps nearly are.
     /// </summary>
-    public int ActiveVersion => _activeVersion;
+    public long? MaxBytes
+    {
+        get;
+        init
+        {
+            ArgumentOutOfRangeException.ThrowIfNegativeOrZero(value ?? 1, nameof(value));
+            field = value;
+        }
+    }
+
+    /// <summary>
+    /// The application version in force (<see cref="RaftNodeOptions.ApplicationVersion"/>), which all members' builds
+    /// support. Wait for it before you store what an earlier build cannot read. Within a function it stays the same,
+    /// and the function commits only if that version still holds.
+    /// </summary>
+    public int ActiveVersion => RaftTransaction.ApplicationVersionIn(_codecs) ?? _engine.ApplicationVersion;
 
     int IStateMachine<long>.ActiveVersion
     {
-        get => _activeVersion;
-        set => _activeVersion = value;
+        get => _engine.ApplicationVersion;
+        set => _engine.ApplicationVersion = value;
     }
+
+    string? INodeBound<long>.Warning => _engine.Capacity.Warning;
 
     bool IStateMachine<long>.KeepsPayloads => false;
 
@@ -97,7 +113,8 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     /// <param name="cancellationToken">Ends the call. If it is then cancelled, nothing was written.</param>
     /// <returns>The function's result, once a majority has its writes on disk.</returns>
     /// <exception cref="RaftUnavailableException">Nothing was written. There was no leader within
-    /// <see cref="RaftNodeOptions.Timeout"/>, or others kept changing the key that the message names.</exception>
+    /// <see cref="RaftNodeOptions.Timeout"/>, the node has more calls than it can commit in that time, others kept
+    /// changing the key that the message names, or the store is full.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The timeout or the cancellation came during the commit, which may
     /// still take effect.</exception>
     /// <exception cref="ArgumentException">The transaction writes, and reads more than 100,000 items or exceeds
@@ -105,7 +122,7 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     public Task<T> RunAsync<T>(Func<RaftTransaction, T> function, CancellationToken cancellationToken = default)
     {
         EnsureCallable(function);
-        TransactionCall<T> call = new(function, _engine.Node.Options, _codecs, cancellationToken);
+        TransactionCall<T> call = new(function, _engine.Node, _codecs, cancellationToken);
         return (_committer ?? CreateCommitter()).RunAsync(call);
     }
 
@@ -133,8 +150,8 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     {
         ArgumentException.ThrowIfNullOrEmpty(requestId);
         EnsureCallable(function);
-        byte[] hash = _codecs.HashOf(request);
-        return RunAsync(transaction => RunOnce(transaction, requestId, hash, function), cancellationToken);
+        OnceRequest once = _codecs.Identify(requestId, request);
+        return RunAsync(transaction => once.Run(transaction, function, _codecs, RequestLifetime), cancellationToken);
     }
 
     /// <summary>Runs a transaction without a result, once for each id.</summary>
@@ -159,7 +176,8 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
 
     /// <summary>
     /// Streams the changes of a table, in the order of their versions and without gaps. To resume, on any node, pass
-    /// the last version received. The store keeps the latest 100,000 changes of all tables for that, up to 32 MiB.
+    /// the last version received. The store keeps the latest 100,000 changes for that, up to 32 MiB, and older ones of
+    /// quiet tables.
     /// </summary>
     /// <typeparam name="T">The type of the table's values.</typeparam>
     /// <param name="table">The table.</param>
@@ -167,8 +185,9 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     /// <param name="afterVersion">The stream begins after this version, such as a
     /// <see cref="RaftTransaction.Version"/>. Null: it begins with the existing items.</param>
     /// <param name="cancellationToken">Ends the stream with an <see cref="OperationCanceledException"/>.</param>
-    /// <exception cref="RaftWatchEndedException">The node has stopped or is cut off from the majority: resume on
-    /// another. Or the version is no longer kept, or was lost in a restore: begin again without one.</exception>
+    /// <exception cref="RaftUnavailableException">The watch could not begin, like a read.</exception>
+    /// <exception cref="RaftWatchEndedException">The node has stopped or is cut off from the majority, or the version
+    /// is no longer kept. <see cref="RaftWatchEndedException.ResumeAfterVersion"/> says how to go on.</exception>
     public async IAsyncEnumerable<RaftItemChange<T>> WatchAsync<T>(
         RaftTable<T> table, string prefix = "", long? afterVersion = null,
         [EnumeratorCancellation] CancellationToken cancellationToken = default)
@@ -176,11 +195,12 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
         ArgumentNullException.ThrowIfNull(table);
         ArgumentNullException.ThrowIfNull(prefix);
         RaftTransaction.ThrowIfRunning();
-        ValueCodec<T> codec = _codecs.OfTable<T>();
-        await foreach ((StoreItem change, bool isLast) in _engine
-            .WatchAsync(KeyRange.OfPrefix(table.Name, prefix), afterVersion, cancellationToken).ConfigureAwait(false))
+        _ = _codecs.OfTable<T>(); // refuses the type before the first change
+        await foreach ((StoreItem change, bool isLast) in _engine.Watches
+            .WatchAsync(table.Name, prefix, afterVersion, cancellationToken).ConfigureAwait(false))
         {
-            T value = change.Value is null ? default! : codec.Decode(change.Value);
+            T value = change.Value is null
+                ? default! : ValueCodecs.Decode(_codecs.OfTable<T>(), table.Name, change.Key, change.Value);
             yield return new RaftItemChange<T>(change.Key, value, change.Version, change.Value is null, isLast);
         }
     }
@@ -214,14 +234,13 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     void INodeBound<long>.Bind(RaftNode<long> node)
     {
         node.Member.UrgentEntries = new UrgentEntries((byte)StoreEntryKind.Claim);
-        _engine.Bind(node);
+        _engine.Bind(node, MaxBytes ?? SizeLimit.Unlimited);
     }
 
     void INodeBound<long>.Reset()
     {
         _engine.Reset();
         _committer = null;
-        _activeVersion = 0;
     }
 
     void INodeBound<long>.CheckPayload(ReadOnlyMemory<byte> payload) =>
@@ -275,36 +294,29 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     private async Task<T> ReadCurrentAsync<T>(Func<RaftTransaction, T> function, CancellationToken cancellation)
     {
         StoreState state = await _engine.ReadAsync(cancellation).ConfigureAwait(false);
-        return new RaftTransaction(state, _codecs, record: null).Run(function);
-    }
-
-    /// <summary>The request's row has its hash and its result, and is written by the same transaction.</summary>
-    private T RunOnce<T>(RaftTransaction transaction, string requestId, byte[] hash, Func<RaftTransaction, T> function)
-    {
-        ValueCodec<T> codec = _codecs.OfResult<T>();
-        if (transaction.Read(StoreItem.RequestTable, requestId) is not { } row)
-        {
-            T result = function(transaction);
-            transaction.Write(StoreItem.RequestTable, requestId, codec.Encode(result, header: hash), RequestLifetime);
-            return result;
-        }
-
-        if (!row.StartsWith(hash))
-        {
-            throw new ArgumentException(
-                $"Another request has taken effect with the id '{requestId}'. Give each request an id of its own.",
-                nameof(requestId));
-        }
+        if (!FunctionThreads.TryEnterPool())
+            return await ReadOutsidePoolAsync(state, function, cancellation).ConfigureAwait(false);
 
         try
         {
-            return codec.Decode(row.AsMemory(hash.Length));
+            return Read(state, function);
         }
-        catch (Exception exception)
+        finally
         {
-            throw new LostResultException(exception.Message);
+            FunctionThreads.ExitPool();
         }
     }
+
+    private Task<T> ReadOutsidePoolAsync<T>(
+        StoreState state, Func<RaftTransaction, T> function, CancellationToken cancellation) =>
+        FunctionThreads.RunAsync(() =>
+        {
+            cancellation.ThrowIfCancellationRequested();
+            return Read(state, function);
+        });
+
+    private T Read<T>(StoreState state, Func<RaftTransaction, T> function) =>
+        new RaftTransaction(state, _codecs, record: null).Run(function);
 
     /// <summary>Finds asynchronous functions that the compiler lets through, as with a ValueTask.</summary>
     private static class ResultType<T>

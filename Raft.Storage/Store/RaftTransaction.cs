@@ -47,6 +47,9 @@ public sealed class RaftTransaction
         }
     }
 
+    /// <summary>Whether anything has tried to use the transaction after its function.</summary>
+    internal bool WasUsedAfterItsEnd { get; private set; }
+
     /// <summary>Gets a value.</summary>
     /// <typeparam name="T">The type of the table's values.</typeparam>
     /// <param name="table">The table.</param>
@@ -56,7 +59,7 @@ public sealed class RaftTransaction
     public bool TryGet<T>(RaftTable<T> table, string key, [MaybeNullWhen(false)] out T value)
     {
         byte[]? bytes = Read(NameOf(table), key);
-        value = bytes is null ? default : _codecs.OfTable<T>().Decode(bytes);
+        value = bytes is null ? default : ValueCodecs.Decode(_codecs.OfTable<T>(), table.Name, key, bytes);
         return bytes is not null;
     }
 
@@ -135,6 +138,11 @@ public sealed class RaftTransaction
         }
     }
 
+    /// <summary>The application version that the running function of a store sees; null if none runs here.</summary>
+    internal static int? ApplicationVersionIn(ValueCodecs ofStore) =>
+        Running.Value is { _hasEnded: false } running && running._codecs == ofStore
+            ? running._state.ApplicationVersion : null;
+
     /// <summary>Runs the function, and ends the transaction.</summary>
     internal T Run<T>(Func<RaftTransaction, T> function)
     {
@@ -143,7 +151,16 @@ public sealed class RaftTransaction
         Running.Value = this;
         try
         {
-            return function(this);
+            T result = function(this);
+            _hasEnded = true;
+            if (_record is not null && LazyQueries.MayBeIn(result) && LazyQueries.Use(result, this))
+            {
+                throw new InvalidOperationException(
+                    "The function returns a lazy query that uses its transaction, and so nothing was written. End "
+                    + "the query with ToList.");
+            }
+
+            return result;
         }
         finally
         {
@@ -179,7 +196,7 @@ public sealed class RaftTransaction
         EnsureOpen();
         foreach (StoreItem item in _record?.Scan(range, descending) ?? _state.Scan(range, descending))
         {
-            yield return new RaftItem<T>(item.Key, codec.Decode(item.Value));
+            yield return new RaftItem<T>(item.Key, ValueCodecs.Decode(codec, item.Table, item.Key, item.Value!));
             EnsureOpen();
         }
     }
@@ -198,6 +215,7 @@ public sealed class RaftTransaction
     {
         if (_hasEnded)
         {
+            WasUsedAfterItsEnd = true;
             throw new InvalidOperationException(
                 "The transaction has ended with its function. Do not keep it, and return a scan with ToList.");
         }

@@ -8,28 +8,38 @@ namespace Raft.Storage.Store;
 /// The state machine behind a <see cref="RaftStore"/> and a <see cref="RaftDictionary{TValue}"/>. It applies their
 /// entries, gives snapshots of the state to other threads, feeds the watches, and lets keys expire.
 /// </summary>
-/// <param name="owner">The store or the dictionary, for messages.</param>
+/// <param name="owner">The store or the dictionary.</param>
 internal sealed class StoreEngine(object owner)
 {
     // The leader removes an expired key within this time. After it, a reader that finds one does not wait for that.
     private const long ExpiryToleranceMilliseconds = 100;
 
     private static readonly byte[] ExpireEntry = [(byte)StoreEntryKind.Expire];
+    private static readonly byte[] ExpireByTableEntry = [(byte)StoreEntryKind.ExpireByTable];
 
-    private readonly Lock _lock = new(); // keeps a snapshot from seeing a part of an entry
-    private readonly ChangeSignal _changed = new();
     private readonly ChangeSignal _firstExpiryChanged = new();
-    private StoreState _state = new();
-    private volatile SessionTable _sessions = new();
-    private volatile StoreState? _snapshot; // a fork of _state; null if that has changed since
-    private volatile RaftNode<long>? _node;
+    private volatile ReplicatedStore _store = new();
+    private volatile StoreState? _snapshot; // a fork of the store's state; null if that has changed since
+    private volatile Binding? _binding;
     private bool _isExpiryLoopStarted;
 
-    public RaftNode<long> Node =>
-        _node ?? throw NodeBinding.Unbound(owner, owner is RaftStore ? "AddRaftStore" : "AddRaftNode");
+    public object Owner => owner;
+
+    public RaftNode<long> Node => Bound.Node;
 
     /// <summary>The node, or null before one has started.</summary>
-    public RaftNode<long>? BoundNode => _node;
+    public RaftNode<long>? BoundNode => _binding?.Node;
+
+    public StoreWatches Watches => Bound.Watches;
+
+    public CapacityMonitor Capacity => Bound.Capacity;
+
+    /// <summary>Guards <see cref="Store"/> and <see cref="Feeds"/>, so that nobody sees a part of an entry.</summary>
+    public Lock Lock { get; } = new();
+
+    public ReplicatedStore Store => _store;
+
+    public WatchFeeds Feeds { get; } = new();
 
     /// <summary>This node's state, which may be stale. It never changes.</summary>
     public StoreState Snapshot
@@ -39,56 +49,90 @@ internal sealed class StoreEngine(object owner)
             if (_snapshot is { } unchanged)
                 return unchanged;
 
-            lock (_lock)
-                return _snapshot ??= _state.Fork();
+            lock (Lock)
+                return _snapshot ??= _store.State.Fork();
         }
     }
 
-    public SessionTable Sessions => _sessions;
-
-    public void Bind(RaftNode<long> node)
+    /// <summary>Set on the apply loop, between two entries.</summary>
+    public int ApplicationVersion
     {
-        _node = node;
+        get => Snapshot.ApplicationVersion;
+        set
+        {
+            lock (Lock)
+            {
+                _store.State.ApplicationVersion = value;
+                _snapshot = null;
+            }
+        }
+    }
+
+    private Binding Bound =>
+        _binding ?? throw NodeBinding.Unbound(owner, owner is RaftStore ? "AddRaftStore" : "AddRaftNode");
+
+    /// <param name="node">The node.</param>
+    /// <param name="maxBytes">The size that the program allows at most.</param>
+    public void Bind(RaftNode<long> node, long maxBytes = SizeLimit.Unlimited)
+    {
         _isExpiryLoopStarted = false;
-        _ = node.Completion.ContinueWith(_ => _changed.Notify(), Platform.Pool); // a stop ends the watches
+        _binding = new Binding(node, new StoreWatches(node, this), new CapacityMonitor(node, this, maxBytes));
+        StoreMeter.ObserveSizes(node.Meter, this);
     }
 
     public void Reset()
     {
-        NodeBinding.EnsureReleased(owner, _node);
-        Replace(new StoreState(), new SessionTable());
+        NodeBinding.EnsureReleased(owner, BoundNode);
+        Replace(new ReplicatedStore());
     }
 
-    /// <returns>The version of a dictionary's change, or a <see cref="CommitVerdict"/>, or else 0.</returns>
-    /// <exception cref="InvalidDataException">The entry was written for another state machine.</exception>
+    /// <inheritdoc cref="ReplicatedStore.Apply(ReadOnlySpan{byte}, long, long)"/>
     public long Apply(in LogEntry entry)
     {
-        long version = _state.Version;
-        long? firstExpiry = _state.FirstExpiry;
+        ReplicatedStore store = _store;
+        long version = store.State.Version;
+        long? firstExpiry = store.State.FirstExpiry;
         long result;
-        lock (_lock)
+        lock (Lock)
         {
             _snapshot = null;
-            result = Change(entry);
+            store.Observer = Feeds.IsEmpty ? null : Feeds;
+            result = store.Apply(entry.Payload.Span, entry.Id.Term, entry.Time);
+            Feeds.Publish(version, store.State.Version);
         }
 
-        if (_state.Version != version)
-            _changed.Notify();
+        if (result == CommitVerdict.Full)
+            _binding?.Capacity.OnRefused();
 
-        if (_state.FirstExpiry < (firstExpiry ?? long.MaxValue))
+        if (store.State.FirstExpiry < (firstExpiry ?? long.MaxValue))
             OnEarlierExpiry();
 
         return result;
     }
 
-    public Action<Stream> Capture(bool isDigest = false) => StoreSnapshot.Capture(Snapshot, _sessions, isDigest);
+    public Action<Stream> Capture(bool isDigest = false)
+    {
+        lock (Lock)
+            return StoreSnapshot.Capture(_store, isDigest);
+    }
 
     public void Restore(Stream snapshot)
     {
-        (StoreState state, SessionTable sessions) = StoreSnapshot.Read(snapshot);
-        Replace(state, sessions);
-        if (state.FirstExpiry is not null)
+        ReplicatedStore store = StoreSnapshot.Read(snapshot);
+        store.State.ApplicationVersion = _store.State.ApplicationVersion; // the node has set that of the snapshot
+        Replace(store);
+        if (store.State.FirstExpiry is not null)
             OnEarlierExpiry();
+    }
+
+    /// <summary>The latest change of a key in a range, as far as the history goes back.</summary>
+    public StoreItem? FindLatestChange(KeyRange range)
+    {
+        TableChanges table;
+        lock (Lock)
+            table = _store.History.ChangesOf(range.Table);
+
+        return table.Changes.Before(new ByVersion(long.MaxValue)).FirstOrDefault(range.Contains);
     }
 
     /// <summary>Returns a state with every write that any node has acknowledged so far.</summary>
@@ -107,7 +151,7 @@ internal sealed class StoreEngine(object owner)
     public async ValueTask<StoreState> WithoutOverdueKeysAsync(StoreState state, CancellationToken cancellation)
     {
         if (state.FirstExpiry is null
-            || !state.HasExpiryUntil(Node.Member.Replica.ClusterClock.Estimate - ExpiryToleranceMilliseconds))
+            || !state.ExpiringUntil(Node.Member.Replica.ClusterClock.Estimate - ExpiryToleranceMilliseconds).Any())
         {
             return state;
         }
@@ -119,72 +163,20 @@ internal sealed class StoreEngine(object owner)
         return Snapshot;
     }
 
-    /// <summary>
-    /// Streams the changes in a range. IsLast marks the last one of each transaction, and of the existing items.
-    /// </summary>
-    /// <exception cref="RaftWatchEndedException">The stream would have a gap.</exception>
-    public async IAsyncEnumerable<(StoreItem Change, bool IsLast)> WatchAsync(
-        KeyRange range, long? afterVersion, [EnumeratorCancellation] CancellationToken cancellation)
+    private static Task<long> ProposeExpiryAsync(RaftNode<long> node, CancellationToken cancellation)
     {
-        ArgumentOutOfRangeException.ThrowIfNegative(afterVersion ?? 0, nameof(afterVersion));
-        StoreState state = await ReadAsync(cancellation).ConfigureAwait(false);
-        if (afterVersion > state.Version)
-            throw new RaftWatchEndedException($"the data has not reached version {afterVersion}");
-
-        for (long? seen = afterVersion; ; state = await NextStateAsync(seen.Value, cancellation).ConfigureAwait(false))
-        {
-            IEnumerable<StoreItem> changes = seen is { } version
-                ? ChangesAfter(state, version).Where(range.Contains) : state.Scan(range).OrderBy(item => item.Version);
-            using IEnumerator<StoreItem> remaining = changes.GetEnumerator();
-            for (StoreItem? next = Advance(remaining); next is { } change;)
-            {
-                cancellation.ThrowIfCancellationRequested();
-                next = Advance(remaining);
-                yield return (change, IsLast: next is null || (seen is not null && next.Stamp != change.Stamp));
-            }
-
-            seen = state.Version;
-        }
-
-        static StoreItem? Advance(IEnumerator<StoreItem> items) => items.MoveNext() ? items.Current : null;
+        bool isByTable = node.Member.Protocol.Required >= NodeCodec.BoundedStoreProtocol;
+        return node.Requests.ProposeAsync<long>(isByTable ? ExpireByTableEntry : ExpireEntry, null, cancellation);
     }
 
-    private static IEnumerable<StoreItem> ChangesAfter(StoreState state, long version) =>
-        state.ChangesAfter(version) ?? throw new RaftWatchEndedException(
-            $"the changes after version {version} are no longer kept, or that version was lost in a restore");
-
-    private static Task<long> ProposeExpiryAsync(RaftNode<long> node, CancellationToken cancellation) =>
-        node.Requests.ProposeAsync<long>(ExpireEntry, token: null, cancellation);
-
-    private long Change(in LogEntry entry)
+    private void Replace(ReplicatedStore store)
     {
-        ReadOnlySpan<byte> payload = entry.Payload.Span;
-        switch (payload.IsEmpty ? default : (StoreEntryKind)payload[0])
+        lock (Lock)
         {
-            case StoreEntryKind.Commit:
-                _state.Time = Math.Max(_state.Time, entry.Time);
-                return _sessions.CommitOnce(payload, entry.Id.Term, _state);
-            case StoreEntryKind.Expire:
-                _state.Time = Math.Max(_state.Time, entry.Time);
-                _state.RemoveExpired(entry.Id.Term);
-                return 0;
-            case StoreEntryKind.Claim:
-                return 0;
-            default:
-                return _state.Apply(new DictionaryCommand(payload), entry.Id.Term);
-        }
-    }
-
-    private void Replace(StoreState state, SessionTable sessions)
-    {
-        lock (_lock)
-        {
-            _state = state;
-            _sessions = sessions;
+            Feeds.DetachAll(_store.State.Version);
+            _store = store;
             _snapshot = null;
         }
-
-        _changed.Notify();
     }
 
     /// <summary>
@@ -193,7 +185,7 @@ internal sealed class StoreEngine(object owner)
     private void OnEarlierExpiry()
     {
         _firstExpiryChanged.Notify();
-        if (_isExpiryLoopStarted || _node is not { } node)
+        if (_isExpiryLoopStarted || BoundNode is not { } node)
             return;
 
         _isExpiryLoopStarted = true;
@@ -203,45 +195,10 @@ internal sealed class StoreEngine(object owner)
 
     private long? UntilFirstExpiry(long clock)
     {
-        lock (_lock)
-            return _state.FirstExpiry - Math.Max(clock, _state.Time);
+        lock (Lock)
+            return _store.State.FirstExpiry - Math.Max(clock, _store.State.Time);
     }
 
-    private async Task<StoreState> NextStateAsync(long version, CancellationToken cancellation)
-    {
-        while (true)
-        {
-            // Take the signal before reading the state, so that a change in between is not missed.
-            Task changed = _changed.Next;
-            StoreState state = Snapshot;
-            if (state.Version > version)
-                return state;
-
-            if (Node.Completion.IsCompleted)
-                throw new RaftWatchEndedException("the node has stopped");
-
-            await changed.WaitAsync(Node.WatchTimeout, Node.TimeProvider, cancellation).OnThreadPool()
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            cancellation.ThrowIfCancellationRequested();
-            if (!changed.IsCompleted)
-                await ThrowIfCutOffAsync(cancellation).ConfigureAwait(false);
-        }
-    }
-
-    /// <summary>
-    /// Ends the watch if a linearizable read fails. Only such a read distinguishes a state without changes from a node
-    /// that misses them.
-    /// </summary>
-    private async Task ThrowIfCutOffAsync(CancellationToken cancellation)
-    {
-        try
-        {
-            await ReadAsync(cancellation).ConfigureAwait(false);
-        }
-        catch (Exception exception) when (exception is RaftUnavailableException or ObjectDisposedException)
-        {
-            throw new RaftWatchEndedException(Node.Completion.IsCompleted || exception is ObjectDisposedException
-                ? "the node has stopped" : "the node is cut off from the majority, and may miss changes");
-        }
-    }
+    /// <summary>The parts that serve one node. The store may get another node after that has stopped.</summary>
+    private sealed record Binding(RaftNode<long> Node, StoreWatches Watches, CapacityMonitor Capacity);
 }

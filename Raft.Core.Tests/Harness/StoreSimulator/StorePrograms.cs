@@ -5,7 +5,7 @@ internal interface ITables
 {
     long? Get(string table, string key);
 
-    void Set(string table, string key, long value);
+    void Set(string table, string key, long value, int lifetime = 0);
 
     bool Remove(string table, string key);
 
@@ -23,34 +23,49 @@ internal sealed record StoreProgram(string Name, Func<ITables, string> Function)
 
     /// <summary>How long each run takes.</summary>
     public int Milliseconds { get; init; }
+
+    /// <summary>Whether a full store may refuse it. All others fit into the reserve.</summary>
+    public bool MayNotFit { get; init; }
 }
 
 /// <summary>Generates transactions on few keys, so that each rule of the validation often decides.</summary>
 internal static class StorePrograms
 {
-    public static readonly string[] Tables = ["accounts", "counters", "seats", "queue", "flags"];
+    /// <summary>The longest lifetime of a key, in milliseconds.</summary>
+    public const int MaxLifetime = 400;
 
-    public static StoreProgram Increment { get; } = new("increment", tables =>
+    public static readonly string[] Tables =
+        ["accounts", "counters", "tallies", "seats", "queue", "flags", "leases", "ballast"];
+
+    public static StoreProgram Increment { get; } = IncrementIn("counters");
+
+    /// <summary>Competes for one of two hot tables, or for both.</summary>
+    public static StoreProgram DrawHot(Random random) => random.Next(5) switch
     {
-        long sum = (tables.Get("counters", "hot") ?? 0) + 1;
-        tables.Set("counters", "hot", sum);
-        return $"{sum}";
-    });
+        0 or 1 => Increment,
+        2 or 3 => IncrementIn("tallies"),
+        _ => IncrementIn("tallies", "counters"),
+    };
 
-    public static StoreProgram Draw(Random random, int number) => random.Next(16) switch
+    public static StoreProgram Draw(Random random, int number) => random.Next(21) switch
     {
         0 or 1 => Transfer(random.Next(5), random.Next(5), random.Next(1, 9)),
         2 => Deposit(random.Next(5), random.Next(1, 4)),
-        3 or 4 => Increment,
+        3 or 4 => DrawHot(random),
         5 => Book(random.Next(2), random.Next(6), user: random.Next(2)),
         6 => Cancel(random.Next(2), random.Next(6)),
-        7 => new($"put {number}", tables => Set(tables, "queue", $"{number % 97:00}", number)),
+        7 => new($"put {number}", tables => Set(tables, "queue", $"{number % 97:00}", number)) { MayNotFit = true },
         8 => Take(descending: random.Next(2) == 0),
         9 => RaiseAlone(random.Next(2)),
         10 => Lower(random.Next(2)),
         11 => Sum() with { IsRead = true },
         12 => Sum(),
         13 => Audit() with { Milliseconds = random.Next(10) == 0 ? random.Next(400) : 0 },
+        14 => Acquire(number, random.Next(1, MaxLifetime)),
+        15 => SetTogether(random.Next(3), random.Next(12) == 0 ? 150 : 2, random.Next(1, MaxLifetime)),
+        16 => ListLeases() with { IsRead = random.Next(2) == 0 },
+        17 => Fill(random.Next(12)),
+        18 => Drain(),
         _ => Once(id: (number / 60 * 3) + random.Next(3), isOther: random.Next(10) == 0),
     };
 
@@ -59,6 +74,39 @@ internal static class StorePrograms
         tables.Set(table, key, value);
         return $"{value}";
     }
+
+    private static StoreProgram IncrementIn(params string[] names) => new($"increment {string.Join(' ', names)}",
+        tables => string.Join(' ', names.Select(name => Set(tables, name, "hot", (tables.Get(name, "hot") ?? 0) + 1))));
+
+    // An expired holder that a watch has not been told of would show beside the next one.
+    private static StoreProgram Acquire(int holder, int lifetime) => new($"acquire for {holder}", tables =>
+    {
+        (string Key, long Value)[] present = [.. tables.Scan("leases", "holder/")];
+        if (present.Length == 0)
+            tables.Set("leases", $"holder/{holder}", holder, lifetime);
+
+        return string.Join(' ', present);
+    })
+    { MayNotFit = true };
+
+    // It reads nothing, and may set more keys than one commit removes.
+    private static StoreProgram SetTogether(int group, int count, int lifetime) => new($"set {count}", tables =>
+    {
+        for (int key = 0; key < count; key++)
+            tables.Set("leases", $"{group}/{key}", lifetime, lifetime);
+
+        return "";
+    })
+    { MayNotFit = true };
+
+    private static StoreProgram ListLeases() => new("list leases", tables =>
+        $"{tables.Scan("leases", "").Count()} {string.Join(' ', tables.Scan("leases", "", descending: true).Take(3))}");
+
+    private static StoreProgram Fill(int row) =>
+        new($"fill {row}", tables => Set(tables, "ballast", $"{row}".PadRight(2000), row)) { MayNotFit = true };
+
+    private static StoreProgram Drain() => new("drain", tables =>
+        $"{tables.Scan("ballast", "").Take(1).Count(row => tables.Remove("ballast", row.Key))}");
 
     private static StoreProgram Deposit(int to, int amount) => new($"deposit {amount} to {to}", tables =>
         Set(tables, "accounts", $"{to}", (tables.Get("accounts", $"{to}") ?? 0) + amount));
@@ -108,5 +156,5 @@ internal static class StorePrograms
     });
 
     private static StoreProgram Once(int id, bool isOther) =>
-        Transfer(id % 5, (id + 1) % 5, isOther ? 2 : 1) with { RequestId = $"{id}" };
+        Transfer(id % 5, (id + 1) % 5, isOther ? 2 : 1) with { RequestId = $"{id}", MayNotFit = true };
 }

@@ -1,15 +1,22 @@
+using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Storage;
+using Raft.Storage.Serialization;
+using Raft.Storage.Store;
 
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
 /// Runs the product's store with generated transactions and faults. It then checks that the outcomes are strictly
-/// serializable, and that every caller finishes. One seed determines everything.
+/// serializable, that watches show only the model's states, and that every caller finishes. One seed determines
+/// everything.
 /// </summary>
 internal sealed class StoreWorld : IDisposable
 {
     private const int FaultyMilliseconds = 6000;
+    private const long SmallStoreBytes = 24 * 1024;
 
+    // A mark's expiry shows the time of its commit.
+    private static readonly TimeSpan MarkLifetime = TimeSpan.FromDays(1);
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(4);
     private static readonly RaftTable<int> Marks = new("marks");
 
@@ -17,6 +24,8 @@ internal sealed class StoreWorld : IDisposable
     private readonly List<StoreCall> _calls = [];
     private readonly Dictionary<RaftStore, int> _waiting = [];
     private readonly HashSet<RaftStore> _stopping = [];
+    private readonly List<WatchedCopy> _copies = [];
+    private readonly long? _maxBytes;
     private readonly int _callInterval;
     private readonly int _faultInterval;
     private readonly int _hotPercent;
@@ -39,7 +48,16 @@ internal sealed class StoreWorld : IDisposable
             ThreadLatency = TimeSpan.FromMilliseconds(Pick(0.1, 0.1, 2)),
             Trace = trace is null ? null : trace.WriteLine,
         };
-        _cluster = SimulatedStores.Start(Pick(3, 3, 3, 5, 1), Configure, settings);
+        int nodes = Pick(3, 3, 3, 5, 1);
+        bool allowsDowngrade = Pick(false, false, false, true);
+        _maxBytes = allowsDowngrade ? null : Pick<long?>(null, SmallStoreBytes);
+        _cluster = SimulatedNodes.Start(nodes, _ => new RaftStore { MaxBytes = _maxBytes }, Configure, settings);
+        foreach (SimulatedRaftNode<long> node in _cluster.Nodes)
+        {
+            _copies.Add(new WatchedCopy(node, "leases", Pick("", "holder/", "1/"), mayJoin: true));
+            _copies.Add(new WatchedCopy(node, Pick("accounts", "queue", "seats"), Pick("", "1"), mayJoin: false));
+        }
+
         if (SuiteSeeds.RepeatsFaults(seed))
         {
             foreach (SimulatedRaftNode<long> node in _cluster.Nodes)
@@ -51,6 +69,7 @@ internal sealed class StoreWorld : IDisposable
         RaftNodeOptions Configure(RaftNodeOptions options) => options with
         {
             Timeout = Timeout,
+            AllowDowngrade = allowsDowngrade,
             SnapshotInterval = snapshotInterval,
             Raft = options.Raft with { KeptEntries = 5, KeptBytes = 2000 },
         };
@@ -93,27 +112,32 @@ internal sealed class StoreWorld : IDisposable
         for (int round = 0; round < 20; round++)
         {
             foreach (SimulatedRaftNode<long> node in _cluster.Nodes)
-                Call(node, round % 2 == 0 ? StorePrograms.Increment : StorePrograms.Draw(Random, _calls.Count));
+                Call(node, round % 2 == 0 ? StorePrograms.DrawHot(Random) : StorePrograms.Draw(Random, _calls.Count));
         }
 
         _cluster.RunUntil(() => _cluster.Nodes.All(node => Waiting(node) == 0));
         if (_failure is not null)
             throw _failure;
 
-        _calls[firstHealthy..].ForEach(call => Rule.Holds(call.Outcome is not null, $"{call} fails without a fault"));
+        foreach (StoreCall call in _calls[firstHealthy..])
+            Rule.Holds(call.Outcome is not null || call.DidNotFit, $"{call} fails without a fault");
+
+        _copies.ForEach(copy => copy.KeepWatching());
+        _cluster.RunFor(StorePrograms.MaxLifetime + 1000);
         CheckHistory();
         _cluster.ComparesStatesAtEnd = true;
     }
 
     private void CheckHistory()
     {
-        int count = _cluster[1].Query(tx => tx.Scan(Marks).Count());
-        Rule.Holds(count > 0, "nothing was committed");
-
-        // Unlike the table, the history also shows a mark that was written twice.
-        int[] marks = [.. _cluster[1].Store.Engine.Snapshot.History.Where(change => change.Table == Marks.Name)
-            .Select(change => NodeFault.Number(change.Key.Split('/')[0]))];
-        StoreModel model = StoreHistory.Check(_calls, marks);
+        Rule.Holds(_cluster[1].Query(tx => tx.ContainsKey(Marks, "")), "nothing was committed");
+        ChangeHistory history = _cluster[1].Store.Engine.Store.History;
+        Rule.Holds(history.Base == 0, "the history has lost marks");
+        ValueCodec<int> codec = new(new JsonRaftSerializer(BuiltInJson.Fallback), GetType(), () => NullLogger.Instance);
+        List<StoreModel> states = StoreHistory.Check(_calls, history.Latest.Where(change => change.Table == Marks.Name)
+            .Select(mark => (codec.Decode(mark.Value), mark.ExpiresAt - (long)MarkLifetime.TotalMilliseconds)));
+        _copies.ForEach(copy => copy.Check(states));
+        StoreModel model = states[^1];
         foreach (SimulatedRaftNode<long> node in _cluster.Nodes)
         {
             Dictionary<string, long> items = node.Query(tx => StorePrograms.Tables
@@ -139,8 +163,9 @@ internal sealed class StoreWorld : IDisposable
 
         if (Answers(node) && Waiting(node) < 12)
         {
+            _copies.FindAll(copy => copy.Node == node).ForEach(copy => copy.KeepWatching());
             bool isHot = Random.Next(100) < _hotPercent;
-            Call(node, isHot ? StorePrograms.Increment : StorePrograms.Draw(Random, _calls.Count));
+            Call(node, isHot ? StorePrograms.DrawHot(Random) : StorePrograms.Draw(Random, _calls.Count));
         }
 
         After(Random.Next(1, 2 * _callInterval), () => KeepCalling(node));
@@ -173,6 +198,10 @@ internal sealed class StoreWorld : IDisposable
             Note(call, exception, hasReason, cancellation.IsCancellationRequested);
         }
 
+        // The reserve of a small store has 64 KiB.
+        if (process.IsAlive && store.Engine.Store.Tables.Bytes > _maxBytes + (64 * 1024))
+            _failure ??= new SafetyViolationException($"the store has exceeded its limit by {call}");
+
         if (call.Outcome is not null)
             call.Ended = ++_events;
 
@@ -192,6 +221,11 @@ internal sealed class StoreWorld : IDisposable
             case ArgumentException { ParamName: "requestId" }:
                 call.Outcome = StoreModel.OtherRequest;
                 break;
+            case RaftUnavailableException when exception.Message.Contains("The store is full")
+                && _maxBytes is not null && call.Program.MayNotFit:
+                call.IsRefused = true;
+                call.DidNotFit = true;
+                break;
             case RaftUnavailableException or ObjectDisposedException when mayGiveUp:
             case OperationCanceledException when isCancelled:
                 call.IsRefused = true;
@@ -207,7 +241,6 @@ internal sealed class StoreWorld : IDisposable
     private static Task<string> Start(RaftStore store, StoreCall call, CancellationToken cancellation)
     {
         StoreProgram program = call.Program;
-        int runs = 0;
         if (program.IsRead)
             return store.ReadAsync(Run, cancellation);
 
@@ -219,7 +252,7 @@ internal sealed class StoreWorld : IDisposable
             Tables tables = new(transaction);
             string result = program.Function(tables);
             if (tables.HasWritten || program.RequestId is not null)
-                transaction.Set(Marks, $"{call.Number}/{runs++}", 0);
+                transaction.Set(Marks, "", call.Number, MarkLifetime);
 
             if (program.Milliseconds > 0)
                 Platform.Sleep(program.Milliseconds);
@@ -304,9 +337,10 @@ internal sealed class StoreWorld : IDisposable
         public long? Get(string table, string key) =>
             transaction.TryGet(new RaftTable<long>(table), key, out long value) ? value : null;
 
-        public void Set(string table, string key, long value)
+        public void Set(string table, string key, long value, int lifetime)
         {
-            transaction.Set(new RaftTable<long>(table), key, value);
+            TimeSpan? expiresAfter = lifetime == 0 ? null : TimeSpan.FromMilliseconds(lifetime);
+            transaction.Set(new RaftTable<long>(table), key, value, expiresAfter);
             HasWritten = true;
         }
 

@@ -118,7 +118,7 @@ public sealed class Release0150StoreTests(bool isRestored) : StoredRelease(Relea
 
                 Assert.That(changes[..^2].Select(change => (change.Version, Describe(change))), Is.EqualTo(stored));
                 Assert.That(changes[^2..].Select(Describe),
-                    Is.EqualTo(["snap/minutes removed;", "log/minutes removed;"]));
+                    Is.EqualTo(["snap/minutes removed", "log/minutes removed;"]), "the time has passed both at once");
             }
 
             List<RaftItemChange<long>> counts =
@@ -162,7 +162,7 @@ public sealed class Release0150StoreTests(bool isRestored) : StoredRelease(Relea
         foreach (RaftStore store in _stores)
         {
             Assert.That(await store.ReadAsync(tx => tx.Version), Is.EqualTo(version));
-            Assert.That(store.Engine.Sessions.Count, Is.EqualTo(3));
+            Assert.That(store.Engine.Store.Sessions.Count, Is.EqualTo(3));
         }
     }
 

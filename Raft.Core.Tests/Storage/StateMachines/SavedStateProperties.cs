@@ -20,12 +20,14 @@ internal sealed class SavedStateProperties
         ["RaftStore._lock"] = "a lock",
         ["RaftStore._committer"] = "runs this node's calls, and knows the turns, which are only advice",
         ["StoreEngine.owner"] = "names the store in messages",
-        ["StoreEngine._lock"] = "a lock",
-        ["StoreEngine._changed"] = "wakes this node's watches",
+        ["StoreEngine.Lock"] = "a lock",
+        ["StoreEngine.Feeds"] = "serves this node's watches",
         ["StoreEngine._firstExpiryChanged"] = "wakes this node's expiry loop",
         ["StoreEngine._isExpiryLoopStarted"] = "describes a task of this node",
         ["StoreEngine._snapshot"] = "a copy of the state",
-        ["StoreEngine._node"] = "the node",
+        ["StoreEngine._binding"] = "the node, with its watches and its capacity",
+        ["ChangeHistory._owner"] = "only saves copying",
+        ["ChangeHistory.hasRows"] = "a function",
         ["StoreState._owner"] = "only saves copying",
         ["RaftStateMachine`3._states"] = "a serializer",
         ["RaftStateMachine`3._commands"] = "a serializer",
@@ -123,7 +125,7 @@ internal sealed class SavedStateProperties
         {
             term += random.Next(3) == 0 ? RecoveredTerm : 0;
             bool removes = random.Next(4) == 0;
-            byte[] value = new byte[seed > 2 && random.Next(4) == 0 ? StoreState.MaxHistoryBytes / 3 : index % 5];
+            byte[] value = new byte[seed > 2 && random.Next(4) == 0 ? ChangeHistory.MaxBytes / 3 : index % 5];
             long expected = random.Next(4) == 0 ? version : DictionaryCommand.AnyVersion;
             byte[] command = [.. DictionaryCommand.Encode($"k\u00e9y{random.Next(5)}", expected, removes), .. value];
             LogEntry entry = new(new EntryId(term, index), EntryType.Application, index, command);
@@ -146,7 +148,7 @@ internal sealed class SavedStateProperties
 
         upgraded.Restore(new MemoryStream(earlier));
 
-        Assert.That(Graph.FindDifference(original, upgraded), Does.Contain(nameof(StoreState.HistoryBase)));
+        Assert.That(Graph.FindDifference(original, upgraded), Does.Contain(nameof(ChangeHistory.Base)));
         Assert.That(BytesOf(upgraded.CaptureDigest()!), Is.EqualTo(earlier));
         Assert.That(BytesOf(original.CaptureDigest()!), Is.EqualTo(earlier));
     }

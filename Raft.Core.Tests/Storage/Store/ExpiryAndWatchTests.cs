@@ -53,7 +53,7 @@ internal sealed class ExpiryAndWatchTests
     [Test]
     public void KeysThatExpiredDuringAnOutage_AreGoneForTheFirstCalls([Values] bool hasSnapshot)
     {
-        const int count = 3 * StoreState.MaxExpiredPerEntry;
+        const int count = 3 * ReplicatedStore.MaxExpiredPerEntry;
         _cluster[1].Write(
             tx => Enumerable.Range(0, count).ToList().ForEach(key => tx.Set(Numbers, $"{key}", 1, 5 * Second)));
         _cluster.RunFor(100);
@@ -71,6 +71,20 @@ internal sealed class ExpiryAndWatchTests
 
         Assert.That(counts.Select(_cluster.Await), Has.All.Zero);
         _cluster.RunUntil(() => _cluster.Nodes.All(node => !node.Store.Engine.Snapshot.Items.Any()));
+    }
+
+    [Test]
+    public void AnIdleStore_RemovesTheKeysOfItsSnapshot_WithoutAnyCall()
+    {
+        _cluster[1].Write(tx => tx.Set(Numbers, "a", 1, 5 * Second));
+        _cluster.RunFor(100);
+        _cluster.Nodes.ToList().ForEach(node => node.Call(running => running.TakeSnapshotAsync()));
+        _cluster.Nodes.ToList().ForEach(node => node.Crash());
+        _cluster.Nodes.ToList().ForEach(node => node.Start());
+
+        _cluster.RunFor(6 * Second);
+
+        Assert.That(_cluster.Nodes.Select(node => node.Store.Engine.Snapshot.Version), Is.All.EqualTo(2));
     }
 
     [Test]

@@ -59,6 +59,53 @@ internal sealed class ItemTreeTests
         static IEnumerable<long> VersionsOf(IEnumerable<StoreItem> items) => items.Select(item => item.Version);
     }
 
+    [Test]
+    public void AScan_HasExactlyTheItemsThatHaveNotExpired([Values(1, 40, 3000)] int stretch)
+    {
+        Random random = new(stretch);
+        ItemTree<ByVersion> tree = ItemTree<ByVersion>.Empty;
+        SortedDictionary<long, long> model = [];
+        for (int step = 1; step <= 12_000; step++)
+        {
+            long key = random.Next(3000);
+            StoreItem item = new("", "", [], key, ExpiresAt: ((key / stretch) + (step / 2000) + random.Next(2)) % 6);
+            bool adds = random.Next(16_000) > step;
+            tree = adds ? tree.Set(item, model, out _) : tree.Remove(new ByVersion(key), model, out _);
+            model.Remove(key);
+            if (adds)
+                model[key] = item.LivesUntil;
+
+            if (step % 200 != 0)
+                continue;
+
+            long time = random.Next(7);
+            ILookup<bool, long> live =
+                model.Where(one => one.Value > time).ToLookup(one => one.Key < key, one => one.Key);
+            Assert.That(tree.From(new ByVersion(key), time).Select(one => one.Version).SequenceEqual(live[false]));
+            Assert.That(
+                tree.Before(new ByVersion(key), time).Select(one => one.Version).SequenceEqual(live[true].Reverse()));
+        }
+    }
+
+    [Test]
+    public void AScan_DoesNotWalkTheExpiredItems([Values] bool descending)
+    {
+        const int count = 50_000;
+        object owner = new();
+        ItemTree<Counted> tree = ItemTree<Counted>.Empty;
+        foreach (long expiry in (long[])[0, 1]) // at first they never expire
+        {
+            for (int key = 0; key < count; key++)
+                tree = tree.Set(new StoreItem("", "", [], key, ExpiresAt: key == count / 2 ? 0 : expiry), owner, out _);
+        }
+
+        Counted.Visits = 0;
+        IEnumerable<StoreItem> items = descending ? tree.Before(new(count), time: 1) : tree.From(new(0), time: 1);
+
+        Assert.That(items.Select(item => item.Version), Is.EqualTo([count / 2]));
+        Assert.That(Counted.Visits, Is.LessThan(100), "of over 1,500 leaves");
+    }
+
     /// <summary>The keys share beginnings of all lengths, and have characters that fit no head.</summary>
     [Test]
     public void Keys_AreInOrdinalOrder_WithinTheirTables([Range(1, 3)] int seed)
@@ -80,5 +127,24 @@ internal sealed class ItemTreeTests
 
         Assert.That(tree.All().Select(ByKey.Of).SequenceEqual(model
             .OrderBy(key => key.Table, StringComparer.Ordinal).ThenBy(key => key.Key, StringComparer.Ordinal)));
+    }
+
+    /// <summary>Counts the positions that are made, of which a scan needs one for each node that it visits.</summary>
+    private readonly record struct Counted(long Version) : IItemOrder<Counted>
+    {
+        [field: ThreadStatic]
+        public static int Visits { get; set; }
+
+        public static Counted Of(StoreItem item)
+        {
+            Visits++;
+            return new Counted(item.Version);
+        }
+
+        public int CompareTo(StoreItem item) => Version.CompareTo(item.Version);
+
+        public int SharedLength(StoreItem item) => -1;
+
+        public uint Head(int offset) => 0;
     }
 }

@@ -127,52 +127,46 @@ public sealed class RaftDictionaryTests
     [Test]
     public void ASnapshot_KeepsItemsVersionsAndTheBoundedHistory()
     {
-        byte[] large = new byte[(StoreState.MaxHistoryBytes / 2) + 1];
+        byte[] large = new byte[(ChangeHistory.MaxBytes / 2) + 1];
         (string Key, byte[]? Value)[] changes =
             [("old", [1]), ("gone", [2]), ("large", large), ("gone", null), ("large", large), ("new", [])];
-        StoreState state = StateAfter(changes);
-        foreach (StoreState copy in new[] { state, SaveAndLoad(state) })
+        ReplicatedStore store = StoreAfter(changes);
+        foreach (ReplicatedStore copy in new[] { store, SaveAndLoad(store) })
         {
-            Assert.That(copy.Items.Select(item => (item.Key, item.Value!.Length, item.Version)),
+            Assert.That(copy.State.Items.Select(item => (item.Key, item.Value!.Length, item.Version)),
                 Is.EqualTo(new[] { ("large", large.Length, 5L), ("new", 0, 6L), ("old", 1, 1L) }));
-            Assert.That(copy.ChangesAfter(3)!.Select(change => change.Key),
+            Assert.That(copy.History.ChangesAfter("", 3)!.OfType<StoreItem>().Select(change => change.Key),
                 Is.EqualTo(new[] { "gone", "large", "new" }));
-            Assert.That(copy.ChangesAfter(2), Is.Null);
-            Assert.That(copy.ChangesAfter(6), Is.Empty);
-            Assert.That((copy.Version, copy.HistoryBytes), Is.EqualTo((6L, state.HistoryBytes)));
+            Assert.That(copy.History.ChangesAfter("", 2), Is.Null);
+            Assert.That(copy.History.ChangesAfter("", 6), Is.Empty);
+            Assert.That((copy.State.Version, copy.History.LatestBytes), Is.EqualTo((6L, store.History.LatestBytes)));
         }
     }
 
     [Test]
     public void ASnapshot_KeepsTheItemWhoseChangeHasJustLeftTheHistory()
     {
-        byte[] large = new byte[(StoreState.MaxHistoryBytes / 2) + 1];
+        byte[] large = new byte[(ChangeHistory.MaxBytes / 2) + 1];
         string[] keys = ["a", "b", "c"];
-        StoreState state = StateAfter(keys.Select(key => (key, (byte[]?)large)));
+        ReplicatedStore store = StoreAfter(keys.Select(key => (key, (byte[]?)large)));
 
-        Assert.That(state.Items.Single(item => item.Key == "b").Version, Is.EqualTo(state.HistoryBase));
-        Assert.That(SaveAndLoad(state).Items.Select(item => item.Key), Is.EqualTo(keys));
+        Assert.That(store.State.Items.Single(item => item.Key == "b").Version, Is.EqualTo(store.History.Base));
+        Assert.That(SaveAndLoad(store).State.Items.Select(item => item.Key), Is.EqualTo(keys));
     }
 
-    private static StoreState StateAfter(IEnumerable<(string Key, byte[]? Value)> changes)
+    private static ReplicatedStore StoreAfter(IEnumerable<(string Key, byte[]? Value)> changes)
     {
-        StoreState state = new();
+        ReplicatedStore store = new();
         foreach ((string key, byte[]? value) in changes)
         {
             byte[] head = DictionaryCommand.Encode(key, DictionaryCommand.AnyVersion, removes: value is null);
-            state.Apply(new DictionaryCommand([.. head, .. value ?? []]), term: 0);
+            store.Apply([.. head, .. value ?? []], term: 0, time: 0);
         }
 
-        return state;
+        return store;
     }
 
-    private static StoreState SaveAndLoad(StoreState state)
-    {
-        using MemoryStream snapshot = new();
-        StoreSnapshot.Capture(state, new SessionTable(), isDigest: false)(snapshot);
-        snapshot.Position = 0;
-        return StoreSnapshot.Read(snapshot).State;
-    }
+    private static ReplicatedStore SaveAndLoad(ReplicatedStore store) => LoneStore.Copy(store);
 
     private Task<RaftTestCluster<long>> StartAsync(int nodes) => RaftTestCluster.StartAsync(
         nodes, node => _maps[node] = new RaftDictionary<int>(JsonSerializerOptions.Default), TestCluster.Patient);

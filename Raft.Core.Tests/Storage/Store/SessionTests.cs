@@ -9,11 +9,10 @@ internal sealed class SessionTests
 {
     private static readonly RaftTable<int> Numbers = new("numbers");
 
-    private StoreState _state = null!;
-    private SessionTable _sessions = null!;
+    private ReplicatedStore _store = null!;
 
     [SetUp]
-    public void Reset() => (_state, _sessions) = (new StoreState(), new SessionTable());
+    public void Reset() => _store = new ReplicatedStore();
 
     [Test]
     public void ACopy_GetsTheFirstVerdict_AlsoAfterASnapshot()
@@ -22,12 +21,12 @@ internal sealed class SessionTests
         Apply(first);
         Apply(second);
         using MemoryStream snapshot = new();
-        StoreSnapshot.Capture(_state, _sessions, isDigest: false)(snapshot);
+        StoreSnapshot.Capture(_store, isDigest: false)(snapshot);
         snapshot.Position = 0;
-        (_state, _sessions) = StoreSnapshot.Read(snapshot);
+        _store = StoreSnapshot.Read(snapshot);
 
         Assert.That((Apply(first), Apply(second)), Is.EqualTo((CommitVerdict.Valid, CommitVerdict.Valid)));
-        Assert.That(_state.Version, Is.EqualTo(2));
+        Assert.That(_store.State.Version, Is.EqualTo(2));
     }
 
     [Test]
@@ -39,7 +38,7 @@ internal sealed class SessionTests
         Apply(Entry(session: 1, sequence: 2, removes: true));
 
         Assert.That(Apply(lost), Is.Zero);
-        Assert.That(_state.Find("", "key"), Is.Null);
+        Assert.That(_store.State.Find("", "key"), Is.Null);
     }
 
     [Test]
@@ -50,7 +49,7 @@ internal sealed class SessionTests
         Apply(Entry(session: 1, sequence: 2, removes: true));
 
         Assert.That(Apply(first), Is.EqualTo(CommitVerdict.Forgotten));
-        Assert.That(_state.Find("", "key"), Is.Null);
+        Assert.That(_store.State.Find("", "key"), Is.Null);
     }
 
     [Test]
@@ -58,14 +57,14 @@ internal sealed class SessionTests
     {
         byte[] first = Entry(session: 1, sequence: 1);
         Apply(first);
-        _state.Time += SessionTable.MaxIdleMilliseconds;
+        _store.State.Time += SessionTable.MaxIdleMilliseconds;
         Apply(Entry(session: 2, sequence: 1, removes: true));
-        Assert.That(_sessions.Count, Is.EqualTo(1));
+        Assert.That(_store.Sessions.Count, Is.EqualTo(1));
         if (isReopenedFirst)
             Apply(Entry(session: 1, sequence: 2, lowestAwaited: 1, removes: true));
 
         Assert.That(Apply(first), Is.EqualTo(CommitVerdict.Forgotten));
-        Assert.That(_state.Find("", "key"), Is.Null);
+        Assert.That(_store.State.Find("", "key"), Is.Null);
         Assert.That(Apply(Entry(session: 1, sequence: 3)), Is.EqualTo(CommitVerdict.Valid));
     }
 
@@ -94,6 +93,29 @@ internal sealed class SessionTests
     }
 
     [Test]
+    public void ACommitWhoseReplyIsLost_AndWhoseSessionIsDroppedBeforeTheResend_DoesNotRunAgain()
+    {
+        using SimulatedNodes<long> cluster = SimulatedStores.Start(3, options => options with
+        {
+            Timeout = TimeSpan.FromDays(1),
+            Raft = options.Raft with { KeptEntries = 0, KeptBytes = 0 },
+        });
+        cluster.Network.Cut(1, 2);
+        Task<int> call = cluster[2].BeginTransaction(tx => tx.Increment(Numbers, "a"));
+        cluster.RunUntil(() => cluster[1].Store.Engine.Snapshot.Version == 1);
+        cluster.Network.Isolate(2);
+        cluster.Nodes.ToList().ForEach(node => node.ClockSkew = TimeSpan.FromHours(2));
+        cluster.RunFor(3000);
+        cluster[1].Transact(tx => tx.Increment(Numbers, "b"));
+        Array.ForEach([1, 3], id => cluster[id].Call(node => node.TakeSnapshotAsync()));
+        cluster.Network.Reset(1, 2);
+        cluster.Network.Heal();
+
+        Assert.That(() => cluster.Await(call), Throws.InstanceOf<RaftOutcomeUnknownException>());
+        Assert.That(cluster[3].Query(tx => tx.GetValueOrDefault(Numbers, "a")), Is.EqualTo(1));
+    }
+
+    [Test]
     public void ACancellation_MeansThatNothingWasWritten_UnlessItSaysThatTheOutcomeIsUnknown()
     {
         using SimulatedNodes<long> cluster = SimulatedStores.Start(3);
@@ -119,9 +141,10 @@ internal sealed class SessionTests
 
         writer.Write("", "key", removes ? null : [1], lifetime: 0);
         byte[] entry = writer.Finish();
-        new CommitHeader(session << 32, sequence, lowestAwaited ?? sequence, _sessions.Position).Write(entry);
+        long position = _store.Sessions.Position;
+        new CommitHeader(session << 32, sequence, lowestAwaited ?? sequence, position).Write(entry);
         return entry;
     }
 
-    private int Apply(byte[] entry) => _sessions.CommitOnce(entry, term: 1, _state);
+    private int Apply(byte[] entry) => (int)_store.Apply(entry, term: 1, time: 0);
 }

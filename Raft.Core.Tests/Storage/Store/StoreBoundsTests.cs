@@ -24,9 +24,9 @@ internal sealed class StoreBoundsTests
         Assert.That(cluster[1].Transact(tx => tx.Scan(Numbers).Take(most).Count(item => tx.Remove(Numbers, item.Key))),
             Is.EqualTo(most));
 
-        StoreState state = cluster[1].Store.Engine.Snapshot;
-        Assert.That((state.Items.Count(), state.History.Count()), Is.EqualTo((1, StoreState.MaxHistoryCount)));
-        Assert.That(state.ChangesAfter(most), Is.Null);
+        ReplicatedStore store = cluster[1].Store.Engine.Store;
+        Assert.That((store.State.Items.Count(), store.History.Latest.Count()), Is.EqualTo((1, ChangeHistory.MaxCount)));
+        Assert.That(store.History.ChangesAfter(Numbers.Name, most), Is.Null);
     }
 
     [Test]
@@ -34,7 +34,7 @@ internal sealed class StoreBoundsTests
     {
         using SimulatedNodes<long> cluster =
             SimulatedStores.Start(1, options => options with { Raft = options.Raft with { MaxEntryBytes = 1000 } });
-        const int overhead = CommitHeader.Size + 10 + 17 + 5; // the table, the operation, and the value's format
+        const int overhead = CommitHeader.Size + 5 + 10 + 17 + 5; // version, table, operation and the value's format
         cluster[1].Write(tx =>
         {
             for (int times = 0; times < 3; times++)
@@ -69,8 +69,8 @@ internal sealed class StoreBoundsTests
     [Test]
     public void SessionsVerdictsAndExpiries_DoNotGrowWithUse()
     {
-        StoreState state = new();
-        SessionTable sessions = new();
+        ReplicatedStore store = new();
+        SessionTable sessions = store.Sessions;
         for (int session = 1; session <= SessionTable.MaxSessions + 100; session++)
             Commit(session, sequence: 1);
 
@@ -79,7 +79,7 @@ internal sealed class StoreBoundsTests
             Commit(SessionTable.MaxSessions, sequence);
 
         Assert.That((sessions.Count, SizeOfSessions()), Is.EqualTo((SessionTable.MaxSessions, size)));
-        Assert.That(state.FirstExpiry, Is.EqualTo(999), "a key has only its latest expiry");
+        Assert.That(store.State.FirstExpiry, Is.EqualTo(999), "a key has only its latest expiry");
 
         void Commit(long session, int sequence)
         {
@@ -87,7 +87,7 @@ internal sealed class StoreBoundsTests
             writer.Write("", "key", [], lifetime: sequence);
             byte[] entry = writer.Finish();
             new CommitHeader(session << 32, sequence, sequence, sessions.Position).Write(entry);
-            Assert.That(sessions.CommitOnce(entry, term: 1, state), Is.EqualTo(CommitVerdict.Valid));
+            Assert.That(sessions.CommitOnce(entry, term: 1, store), Is.EqualTo(CommitVerdict.Valid));
         }
 
         long SizeOfSessions()

@@ -168,6 +168,34 @@ internal sealed class StoreNodeTests
 
     [Test]
     [Category("Threads")]
+    public async Task LongReads_LeaveTheThreadPoolToTheCommits_AndKeepTheirCallersAmbientValues()
+    {
+        RaftStore store = new();
+        using TemporaryDirectory directory = new();
+        RaftNodeOptions options = new() { Directory = directory.Path, Address = TestCluster.FreeAddresses(1)[0] };
+        await using RaftNode<long> node = await RaftNode.StartAsync(TestCluster.Patient(options), store);
+        int readers = 10 * Environment.ProcessorCount;
+        using CountdownEvent begun = new(readers);
+        using ManualResetEventSlim written = new();
+        AsyncLocal<int> tenant = new() { Value = 7 };
+
+        Task<(int Tenant, bool IsInPool)>[] reads = [.. Enumerable.Range(0, readers).Select(_ => store.ReadAsync(_ =>
+        {
+            begun.Signal();
+            written.Wait();
+            return (tenant.Value, Thread.CurrentThread.IsThreadPoolThread);
+        }))];
+        await TestCluster.UntilAsync(() => begun.IsSet);
+        await store.RunAsync(tx => tx.Increment(Numbers, "a"));
+        written.Set();
+
+        (int Tenant, bool IsInPool)[] seen = await Task.WhenAll(reads);
+        Assert.That(seen.Select(read => read.Tenant), Is.All.EqualTo(7));
+        Assert.That(seen.Count(read => read.IsInPool), Is.AtMost(Environment.ProcessorCount / 2));
+    }
+
+    [Test]
+    [Category("Threads")]
     public async Task AHost_ProvidesTheStore_OrUsesTheProgramsOwn([Values] bool hasOwn)
     {
         using TemporaryDirectory directory = new();
@@ -195,23 +223,22 @@ internal sealed class StoreNodeTests
     [Test]
     public void TheFormats_AreFrozen()
     {
-        StoreState state = new() { Time = 1000 };
-        SessionTable sessions = new();
+        ReplicatedStore store = new();
         byte[] entry = [];
         for (int sequence = 1; sequence <= 2; sequence++)
         {
-            TransactionRecord record = new(state.Fork(), maxEntryBytes: 1000);
+            TransactionRecord record = new(store.State.Fork(), maxEntryBytes: 1000);
             record.Read("t", "gone");
             _ = record.Scan(KeyRange.OfPrefix("t", "k"), descending: false).Count();
             record.Write("t", "gone", sequence == 1 ? [1] : null, lifetime: 0);
             record.Write("t", $"k\u00e9{sequence}", [2], lifetime: 5);
-            entry = record.Encode(includesWrites: true);
-            new CommitHeader(Session: 7, sequence, LowestAwaited: 1, sessions.Position).Write(entry);
-            sessions.CommitOnce(entry, term: 1, state);
+            entry = record.Encode(includesWrites: true, applicationVersion: null);
+            new CommitHeader(Session: 7, sequence, LowestAwaited: 1, store.Sessions.Position).Write(entry);
+            store.Apply(entry, term: 1, time: 1000);
         }
 
         using MemoryStream snapshot = new();
-        StoreSnapshot.Capture(state, sessions, isDigest: false)(snapshot);
+        StoreSnapshot.Capture(store, isDigest: false)(snapshot);
         Assert.That($"{Convert.ToBase64String(entry)} {Convert.ToBase64String(snapshot.ToArray())}", Is.EqualTo(
             "EAcAAAAAAAAAAgAAAAAAAAABAAAAAAAAAAEAAAAAAAAAAAEAAAB0AQQAAABnb25l6KnrnLsfa9UCAQAAAGsAAQAAAGwAAQAAAINO"
             + "4Sd2+zkPBAQAAABnb25lAwQAAABrw6kyBQAAAAAAAAABAAAAAg== AugDAAAAAAAAAAAAAAAAAAACAAAAAAAAAAAAAAAAAAAAAQA"

@@ -26,7 +26,7 @@ internal sealed class StoreSimulationTests
             new(1, 1, StorePrograms.Increment, began: 3) { Ended = 4, Outcome = second },
         ];
 
-        Assert.That(() => StoreHistory.Check(calls, marks),
+        Assert.That(() => StoreHistory.Check(calls, marks.Select(call => (call, 0L))),
             violation is null ? Throws.Nothing : Throws.Exception.With.Message.Contains(violation));
     }
 
@@ -42,7 +42,7 @@ internal sealed class StoreSimulationTests
             new(1, 1, read, began: 3) { Ended = 4, Outcome = seen },
         ];
 
-        Assert.That(() => StoreHistory.Check(calls, [0]),
+        Assert.That(() => StoreHistory.Check(calls, [(0, 0)]),
             isRight ? Throws.Nothing : Throws.InstanceOf<SafetyViolationException>());
     }
 }

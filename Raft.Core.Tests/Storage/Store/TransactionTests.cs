@@ -111,16 +111,75 @@ internal sealed partial class TransactionTests
         Node.Write(tx => Array.ForEach(["a", "b"], key => tx.Set(Numbers, key, 1)));
         RaftTransaction kept = Node.Transact(tx => tx);
         IEnumerable<RaftItem<int>> lazy = Node.Query(tx => tx.Scan(Numbers));
-        using IEnumerator<RaftItem<int>> begun = Node.Transact(tx =>
-        {
-            IEnumerator<RaftItem<int>> items = tx.Scan(Numbers).GetEnumerator();
-            items.MoveNext();
-            return items;
-        });
+        IEnumerator<RaftItem<int>> begun = null!;
+        Node.Transact(tx => (begun = tx.Scan(Numbers).GetEnumerator()).MoveNext());
 
         Action[] uses = [() => kept.Set(Numbers, "c", 1), () => _ = lazy.Count(), () => begun.MoveNext()];
         foreach (Action use in uses)
             Assert.That(use, Throws.InvalidOperationException.With.Message.Contains("has ended with its function"));
+    }
+
+    private static readonly Dictionary<string, Func<RaftTransaction, object>> LazyWrites = new()
+    {
+        ["a query"] = tx => Seats.Select(seat => tx.TryAdd(Numbers, seat, 1)),
+        ["a query of a scan"] = tx => tx.Scan(Numbers).Where(item => tx.Remove(Numbers, item.Key)),
+        ["a sorted query"] = tx => Seats.OrderBy(seat => tx.Increment(Numbers, seat)),
+        ["an iterator"] = Book,
+        ["a member"] = tx => new { Count = 2, Booked = Book(tx) },
+        ["a tuple"] = tx => (2, Book(tx)),
+        ["a list"] = tx => Seats.Select(_ => Book(tx)).ToList(),
+        ["a dictionary"] = tx => Seats.ToDictionary(seat => seat, _ => Book(tx)),
+        ["a query of queries"] = tx => Seats.Select(_ => Book(tx)),
+        ["a method of another object"] = tx => Seats.Select(new Clerk(tx).Book),
+        ["an asynchronous query"] = tx => Seats.ToAsyncEnumerable().Select(seat => tx.TryAdd(Numbers, seat, 1)),
+    };
+
+    private static string[] Seats => ["a", "b"];
+
+    private static IEnumerable<string> LazyWriteNames => LazyWrites.Keys;
+
+    [TestCaseSource(nameof(LazyWriteNames))]
+    public void ALazyQueryThatUsesTheTransaction_FailsItsFunction(string name)
+    {
+        Assert.That(() => Node.Transact(tx =>
+        {
+            tx.Set(Numbers, "before", 1);
+            return LazyWrites[name](tx);
+        }), Throws.InvalidOperationException.With.Message.Contains("lazy query"));
+
+        Assert.That(Node.Query(tx => tx.Version), Is.Zero);
+    }
+
+    [Test]
+    public void AnyOtherLazyQuery_IsReturned_AndRunsOnlyForItsCaller_UnlessItSharesTheTransactionsClosure()
+    {
+        int sent = 0;
+        IEnumerable<int> mails = Node.Transact(tx => Book(tx).ToList().Select(_ => ++sent));
+        Assert.That((sent, mails.Sum()), Is.EqualTo((0, 3)));
+
+        IEnumerable<string> labels = Node.Transact(tx =>
+        {
+            int number = tx.Increment(Numbers, "a");
+            Array.ForEach(Seats, seat => tx.Remove(Numbers, seat));
+            return Seats.Select(seat => $"{seat}{number}");
+        });
+        Assert.That(labels, Is.EqualTo(["a2", "b2"]));
+        Assert.That(Node.Query(tx => tx.Scan(Numbers).Count()), Is.Zero);
+    }
+
+    [Test]
+    public void ARequestThatReturnsALazyQuery_DoesItsWrites_AndReturnsTheirResults()
+    {
+        for (int attempt = 0; attempt < 2; attempt++)
+            Assert.That(Node.Call(_ => Node.Store.RunOnceAsync("id", null, Book)), Is.EqualTo([true, true]));
+
+        Assert.That(Node.Query(tx => tx.Scan(Numbers).Count()), Is.EqualTo(2));
+    }
+
+    private static IEnumerable<bool> Book(RaftTransaction transaction)
+    {
+        foreach (string seat in Seats)
+            yield return transaction.TryAdd(Numbers, seat, 1);
     }
 
     private static IEnumerable<TestCaseData> Mistakes()
@@ -199,8 +258,18 @@ internal sealed partial class TransactionTests
             tx.Set(orders, "old", new Order("nuts"));
         });
 
-        Assert.That(() => Node.Query(tx => tx.GetValueOrDefault(orders, "new")),
-            Throws.InstanceOf<SerializationException>());
+        Action[] reads =
+        [
+            () => Node.Query(tx => tx.GetValueOrDefault(orders, "new")),
+            () => Node.Query(tx => tx.Scan(orders).Count()),
+            () => Node.Call(_ => Node.Store.WatchAsync(orders).CountAsync().AsTask()),
+        ];
+        foreach (Action read in reads)
+        {
+            Assert.That(read, Throws.InstanceOf<SerializationException>()
+                .With.Message.Contains("the key 'new' in the table 'orders'").And.Message.Contains("'Note'"));
+        }
+
         Assert.That(Node.Query(tx => tx.GetValueOrDefault(orders, "old")), Is.EqualTo(new Order("nuts")));
         Assert.That(Node.Transact(tx => tx.Remove(orders, "new")));
     }
@@ -289,7 +358,12 @@ internal sealed partial class TransactionTests
             Is.EqualTo(HashOf(new { A = "a", B = 1 })).And.EqualTo("B53D60FB6B401E38FC29BA10CE3C7728"),
             "stored hashes must stay valid");
 
-        string HashOf(object request) => Convert.ToHexString(codecs.HashOf(request));
+        string HashOf(object request) => Convert.ToHexString(codecs.Identify("id", request).Hash);
+    }
+
+    private sealed class Clerk(RaftTransaction transaction)
+    {
+        public bool Book(string seat) => transaction.TryAdd(Numbers, seat, 1);
     }
 
     internal sealed record Order(string Item);

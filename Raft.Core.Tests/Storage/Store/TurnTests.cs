@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Store;
 
 namespace Raft.Core.Tests.Storage.Store;
 
@@ -10,6 +11,7 @@ internal sealed class TurnTests
 
     private static readonly RaftTable<int> Numbers = new("numbers");
     private static readonly RaftTable<int> Leases = new("leases");
+    private static readonly RaftTable<int> Reports = new("reports");
 
     private SimulatedNodes<long> _cluster = null!;
     private List<Task> _callers = null!;
@@ -101,6 +103,92 @@ internal sealed class TurnTests
         Assert.That(runs, Is.InRange(2, 6));
         EndCalls();
         Assert.That(_cluster[1].Query(tx => tx.Scan(Numbers).Sum(item => item.Value)), Is.EqualTo(_commits[1] + keys));
+    }
+
+    /// <summary>Both kinds of function also read one setting, and write to one more table.</summary>
+    [Test]
+    public void SlowFunctionsOnAHotKey_DelayNoWriterOfAnotherTable()
+    {
+        KeepCalling(1, 4, Count);
+        KeepCalling(2, 4, Count);
+        Task<int>[] slow = [.. Enumerable.Range(0, 10).Select(_ => _cluster[1].BeginTransaction(tx =>
+        {
+            Platform.Sleep(300);
+            return Touch(tx) + tx.Increment(Reports, "all");
+        }))];
+
+        Assert.That(slow.Select(_cluster.Await).Order(), Is.EqualTo(Enumerable.Range(1, 10)));
+        Assert.That(_longestCall.TotalMilliseconds, Is.LessThan(15 * RoundTrip));
+        EndCalls();
+
+        int Count(RaftTransaction tx) => Touch(tx) + tx.Increment(Numbers, "hot");
+
+        int Touch(RaftTransaction tx)
+        {
+            tx.Set(Leases, $"audit/{_cluster.Random.Next(1000)}", 0);
+            return tx.GetValueOrDefault(Leases, "setting");
+        }
+    }
+
+    [Test]
+    public void ASlowFunctionThatReadsManyKeys_DelaysNoWriterOfAnotherTable()
+    {
+        Task<bool> writer = _cluster[3].Launch(async store =>
+        {
+            while (!_isOver)
+                await store.RunAsync(tx => tx.Increment(Reports, "7")).ConfigureAwait(false);
+
+            return true;
+        });
+        KeepCalling(1, 2, tx => tx.Increment(Numbers, $"{_cluster.Random.Next()}"));
+
+        _cluster.Await(_cluster[2].BeginTransaction(tx =>
+        {
+            tx.Set(Leases, "sum", Enumerable.Range(0, 2000).Sum(key => tx.GetValueOrDefault(Reports, $"{key}")));
+            Platform.Sleep(1100);
+            return true;
+        }));
+
+        Assert.That(_longestCall.TotalMilliseconds, Is.LessThan(3 * RoundTrip));
+        EndCalls();
+        _cluster.Await(writer);
+    }
+
+    /// <summary>Each node needs another pair of the three tables, so their waits could form a circle.</summary>
+    [Test]
+    public void TransactionsAcrossHotTables_AllGetThrough_BesideThoseOfOneTable()
+    {
+        RaftTable<int>[] tables = [Numbers, Leases, Reports];
+        for (int node = 1; node <= 3; node++)
+        {
+            RaftTable<int> own = tables[node - 1], next = tables[node % 3];
+            KeepCalling(node, 3, tx => tx.Increment(own, "hot") + tx.Increment(next, "hot"));
+            KeepCalling(node, 3, tx => tx.Increment(own, "hot") + tx.Increment(own, "hot"));
+        }
+
+        _cluster.RunFor(500);
+        _longestCall = TimeSpan.Zero;
+        int before = _commits.Sum();
+        _cluster.RunFor(100 * RoundTrip);
+
+        Assert.That(_longestCall.TotalMilliseconds, Is.LessThan(15 * RoundTrip));
+        Assert.That(_commits.Sum() - before, Is.GreaterThan(0.25 * 18 * 100), "as much as on one key");
+        EndCalls();
+        Assert.That(_cluster[1].Query(tx => tables.Sum(table => tx.GetValueOrDefault(table, "hot"))),
+            Is.EqualTo(2 * _commits.Sum()));
+    }
+
+    [Test]
+    public void MoreHotTablesThanANodeHasLanes_AllCommit_AndTheLanesEnd()
+    {
+        const int tables = TurnLanes.MaxLanes + 20;
+        Task<int[]> sums = _cluster[2].Launch(store => Task.WhenAll(Enumerable.Range(0, 5 * tables)
+            .Select(call => store.RunAsync(tx => tx.Increment(new RaftTable<int>($"{call % tables}"), "hot")))));
+
+        Assert.That(_cluster.Await(sums).Sum(), Is.EqualTo(15 * tables));
+        TimeSpan began = _cluster.Now;
+        _cluster[2].Stop();
+        Assert.That((_cluster.Now - began).TotalMilliseconds, Is.LessThan(1000), "a stop waits for the lanes");
     }
 
     [Test]

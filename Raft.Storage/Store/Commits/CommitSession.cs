@@ -1,9 +1,12 @@
 namespace Raft.Storage.Store;
 
 /// <summary>One entry of a transaction, from when it is first sent until its verdict is known.</summary>
-internal sealed class Commit(byte[] entry, long sequence)
+internal sealed class Commit(byte[] entry, long sequence, long work)
 {
     public byte[] Entry => entry;
+
+    /// <inheritdoc cref="TransactionCall.Work"/>
+    public long Work => work;
 
     public long Sequence => sequence;
 
@@ -30,15 +33,18 @@ internal sealed class CommitSession(RaftNode<long> node, StoreEngine engine)
 
     public long Id { get; } = BitConverter.ToInt64(Platform.RandomBytes(sizeof(long)));
 
-    /// <summary>Writes the header of a call's entry, and proposes it.</summary>
+    public CommitWindow Window { get; } = new(node.Options);
+
+    /// <summary>Writes the header of a call's entry, and proposes it. The call must have entered the window.</summary>
     public Commit Send(TransactionCall call)
     {
         Commit commit;
         lock (_lock)
         {
-            commit = new Commit(call.Entry, ++_sequence);
+            commit = new Commit(call.Entry, ++_sequence, call.Work);
             _awaited.Enqueue(commit);
-            new CommitHeader(Id, commit.Sequence, _awaited.Peek().Sequence, engine.Sessions.Position).Write(call.Entry);
+            long position = engine.Store.Sessions.Position;
+            new CommitHeader(Id, commit.Sequence, _awaited.Peek().Sequence, position).Write(call.Entry);
         }
 
         commit.Verdict = AwaitVerdictAsync(commit, call);
@@ -49,6 +55,8 @@ internal sealed class CommitSession(RaftNode<long> node, StoreEngine engine)
     /// <exception cref="RaftOutcomeUnknownException">It may take effect.</exception>
     private async Task<int> AwaitVerdictAsync(Commit commit, TransactionCall call)
     {
+        TimeSpan sentAt = call.Elapsed;
+        bool wasRefused = false;
         try
         {
             int verdict;
@@ -64,9 +72,15 @@ internal sealed class CommitSession(RaftNode<long> node, StoreEngine engine)
             commit.IsCommitted = verdict == CommitVerdict.Valid;
             return verdict;
         }
+        catch (RaftUnavailableException)
+        {
+            wasRefused = true;
+            throw;
+        }
         finally
         {
             OnAnswered(commit);
+            Window.Exit(commit.Work, wasRefused ? null : call.Elapsed - sentAt);
         }
     }
 

@@ -21,6 +21,7 @@ internal sealed class Committer
     private readonly CommitSession _session;
     private readonly StoreMeter _meter;
     private int _lossesInRow; // a race only shifts the moment at which turns begin
+    private volatile bool _hasPassedBarrier;
 
     public Committer(RaftNode<long> node, StoreEngine engine)
     {
@@ -61,11 +62,14 @@ internal sealed class Committer
         if (_node.Options.RunsFunctionsTwice)
             call.Run(_engine.Snapshot);
 
-        while (call.HasWrites || !await IsConfirmedAsync(call).ConfigureAwait(false))
+        while ((call.HasWrites && !MayHaveOldVersion(call)) || !await IsConfirmedAsync(call).ConfigureAwait(false))
         {
             call.Cancellation.ThrowIfCancellationRequested();
             bool waitsForTurn = Turns.IsNeededBy(call);
-            Commit? commit = waitsForTurn ? await Turns.WaitAsync(call).ConfigureAwait(false) : _session.Send(call);
+            Commit? commit =
+                waitsForTurn ? await Turns.WaitAsync(call).ConfigureAwait(false)
+                : _session.Window.TryEnter(call.Work) ? _session.Send(call)
+                : await SendLaterAsync(call).ConfigureAwait(false);
             if (commit is not null)
             {
                 int verdict = await commit.Verdict.ConfigureAwait(false);
@@ -78,15 +82,39 @@ internal sealed class Committer
 
             // A function that waits for a turn runs again then.
             if (call.HasWrites && !Turns.IsNeededBy(call))
-                Rerun(call, _engine.Snapshot);
+                await RerunAsync(call, _engine.Snapshot).ConfigureAwait(false);
         }
 
         return call.GetResult();
     }
 
     /// <summary>
-    /// Finds out whether the outcome of a function that has written nothing is that of a current state. If its reads
-    /// have changed, it runs again on such a state. False if it then writes.
+    /// An entry of protocol 10 cannot name its application version. So a barrier checks that, after a start and
+    /// whenever the version has risen during the run.
+    /// </summary>
+    private bool MayHaveOldVersion(TransactionCall call) =>
+        !call.NamesVersion && call.ApplicationVersion < _node.Options.ApplicationVersion
+        && (!_hasPassedBarrier || call.ApplicationVersion < _node.ActiveVersion);
+
+    /// <summary>Waits for space in the window. Null if the call needs a turn by then.</summary>
+    private async Task<Commit?> SendLaterAsync(TransactionCall call)
+    {
+        if (!await _session.Window.EnterAsync(call).OnThreadPool().ConfigureAwait(false))
+        {
+            call.Cancellation.ThrowIfCancellationRequested();
+            throw Overdue("the transaction could not commit, because this node had too many earlier ones");
+        }
+
+        if (!call.Cancellation.IsCancellationRequested && !Turns.IsNeededBy(call))
+            return _session.Send(call);
+
+        _session.Window.Exit(call.Work, latency: null);
+        return null;
+    }
+
+    /// <summary>
+    /// Finds out whether the outcome of a function is that of a current state. If its reads have changed, it runs
+    /// again on such a state. False if it writes.
     /// </summary>
     private async Task<bool> IsConfirmedAsync(TransactionCall call)
     {
@@ -95,17 +123,29 @@ internal sealed class Committer
             .ReadAsync(static engine => engine.Snapshot, _engine, isLocal: false, call.Cancellation)
             .ConfigureAwait(false);
         current = await _engine.WithoutOverdueKeysAsync(current, call.Cancellation).ConfigureAwait(false);
-        if (current.Validate(call.Entry) != CommitVerdict.Valid)
-            Rerun(call, current);
+        _hasPassedBarrier = true;
+        if (call.Validate(current) != CommitVerdict.Valid)
+            await RerunAsync(call, current).ConfigureAwait(false);
 
         return !call.HasWrites;
     }
 
-    private void Rerun(TransactionCall call, StoreState state)
+    private Task RerunAsync(TransactionCall call, StoreState state)
     {
         _meter.OnRerun();
+        if (call.IsSlow)
+            return RerunOutsidePoolAsync(call, state);
+
         call.Run(state);
+        return Task.CompletedTask;
     }
+
+    private static Task<bool> RerunOutsidePoolAsync(TransactionCall call, StoreState state) =>
+        FunctionThreads.RunAsync(() =>
+        {
+            call.Run(state);
+            return true;
+        });
 
     private void OnVerdict(TransactionCall call, int verdict, bool hadTurn)
     {
@@ -118,7 +158,11 @@ internal sealed class Committer
             if (call.HasWrites)
                 _meter.OnCommit();
         }
-        else if (verdict != CommitVerdict.Forgotten)
+        else if (verdict == CommitVerdict.Full)
+        {
+            throw _engine.Capacity.Full();
+        }
+        else if (verdict >= 0)
         {
             OnLost(call, verdict, hadTurn);
         }
@@ -135,6 +179,23 @@ internal sealed class Committer
         // A slow function has no time for several attempts.
         bool isSlow = call.Elapsed > _node.Options.Timeout / 10;
         call.IsStarving |= ++_lossesInRow > MaxLossesInRow || call.Losses >= MaxLosses || isSlow;
+        call.ContestedTables = call.ContestedTables.With(call.Contested.Value.Table);
+        if (call.IsStarving)
+            AddContestedTables(call);
+    }
+
+    /// <summary>
+    /// A verdict names only the first read that has changed, so this finds the tables of the others. A call that has
+    /// lost even in its turn competes for all tables that it reads.
+    /// </summary>
+    private void AddContestedTables(TransactionCall call)
+    {
+        StoreState state = _engine.Snapshot;
+        for (OperationReader reads = new(call.Entry); reads.MoveNext() && !reads.IsWrite;)
+        {
+            if (!call.ContestedTables.Contains(reads.Table) && (call.LossesInTurn > 0 || !state.IsTrue(reads)))
+                call.ContestedTables = call.ContestedTables.With(reads.Table);
+        }
     }
 
     /// <summary>Called between two attempts, so the call has had no effect.</summary>
@@ -147,21 +208,22 @@ internal sealed class Committer
         if (!call.IsOverdue)
             return;
 
-        string reason = call.Contested is { } keys
+        throw Overdue(call.Contested is { } keys
             ? $"the transaction could not commit, because others kept changing {Describe(keys)}"
-            : "the transaction could not commit";
-        throw _node.IsReady
-            ? new RaftUnavailableException(
-                $"Within {_node.Options.Timeout.TotalSeconds:0.###} s {reason}: nothing was done.")
-            : _node.Failures.Unavailable(reason);
+            : "the transaction could not commit");
     }
+
+    private RaftUnavailableException Overdue(string reason) => _node.IsReady
+        ? new RaftUnavailableException(
+            $"Within {_node.Options.Timeout.TotalSeconds:0.###} s {reason}: nothing was done.")
+        : _node.Failures.Unavailable(reason);
 
     private string Describe(KeyRange keys)
     {
         if (keys.Table == StoreItem.RequestTable)
             return $"the request '{keys.From}'";
 
-        string? key = keys.IsOneKey ? keys.From : _engine.Snapshot.FindLatestChange(keys)?.Key;
+        string? key = keys.IsOneKey ? keys.From : _engine.FindLatestChange(keys)?.Key;
         return key is null
             ? $"the keys from '{keys.From}' on in the table '{keys.Table}'"
             : $"the key '{key}' in the table '{keys.Table}'";

@@ -1,4 +1,5 @@
 using System.Runtime.ExceptionServices;
+using Raft.Storage.Node;
 
 namespace Raft.Storage.Store;
 
@@ -6,15 +7,21 @@ namespace Raft.Storage.Store;
 /// One call of <see cref="RaftStore.RunAsync{T}(Func{RaftTransaction, T}, CancellationToken)"/>, and the latest run of
 /// its function. It belongs to its caller, except while it is in the <see cref="TurnQueue"/>.
 /// </summary>
-internal abstract class TransactionCall(RaftNodeOptions options, ValueCodecs codecs, CancellationToken cancellation)
+internal abstract class TransactionCall(RaftNode<long> node, ValueCodecs codecs, CancellationToken cancellation)
 {
-    private readonly TimeSpan _began = options.TimeProvider.Elapsed();
+    // What an entry, and an item that it reads again, cost a cluster beside the entry's bytes.
+    private const int WorkPerEntry = 128;
+    private const int WorkPerRead = 8;
+
+    private static readonly TimeSpan SlowDuration = TimeSpan.FromMilliseconds(10);
+
+    private readonly TimeSpan _began = node.TimeProvider.Elapsed();
 
     public CancellationToken Cancellation => cancellation;
 
-    public TimeSpan Elapsed => options.TimeProvider.Elapsed() - _began;
+    public TimeSpan Elapsed => node.TimeProvider.Elapsed() - _began;
 
-    public bool IsOverdue => Elapsed >= options.Timeout;
+    public bool IsOverdue => Elapsed >= node.Options.Timeout;
 
     /// <summary>The reads of the latest run, and its writes unless it has failed.</summary>
     public byte[] Entry { get; private set; } = [];
@@ -24,8 +31,19 @@ internal abstract class TransactionCall(RaftNodeOptions options, ValueCodecs cod
     /// <summary>Whether the entry is within the limits, as every entry with writes is.</summary>
     public bool FitsInLog { get; private set; }
 
+    /// <summary>What the entry costs the cluster, as so many bytes would.</summary>
+    public long Work { get; private set; }
+
+    /// <summary>The application version that was in force when the latest run began.</summary>
+    public int ApplicationVersion { get; private set; }
+
+    /// <summary>Whether the entry names that version, as it does from protocol 11 on.</summary>
+    public bool NamesVersion { get; private set; }
+
     /// <summary>How long the latest run took.</summary>
     public TimeSpan Duration { get; private set; }
+
+    public bool IsSlow => Duration > SlowDuration;
 
     /// <summary>The number of its commits that have met a conflict.</summary>
     public int Losses { get; set; }
@@ -39,14 +57,24 @@ internal abstract class TransactionCall(RaftNodeOptions options, ValueCodecs cod
     /// <summary>The keys that it has competed for last.</summary>
     public KeyRange? Contested { get; set; }
 
+    /// <summary>The tables in which it has lost, or has met hot keys.</summary>
+    public TableSet ContestedTables { get; set; } = TableSet.Empty;
+
     /// <summary>What the latest run has thrown.</summary>
     protected ExceptionDispatchInfo? Failure { get; private set; }
+
+    /// <summary>Whether the latest run would see the same in another state, as a <see cref="CommitVerdict"/>.</summary>
+    public int Validate(StoreState state) =>
+        state.ApplicationVersion == ApplicationVersion ? state.Validate(Entry) : CommitVerdict.OutdatedVersion;
 
     /// <summary>Runs the function. An exception of it is kept, since it may be due to stale data.</summary>
     public void Run(StoreState state)
     {
         long began = Platform.Timestamp;
-        TransactionRecord record = new(state, options.Raft.MaxEntryBytes);
+        TransactionRecord record = new(state, node.Options.Raft.MaxEntryBytes);
+
+        // The function may ask the store or the node, which gets a new version a moment later.
+        ApplicationVersion = Math.Min(state.ApplicationVersion, node.ActiveVersion);
         Failure = null;
         try
         {
@@ -58,16 +86,19 @@ internal abstract class TransactionCall(RaftNodeOptions options, ValueCodecs cod
         }
 
         HasWrites = record.HasWrites && Failure is null;
-        Entry = record.Encode(HasWrites);
+        NamesVersion = node.Member.Protocol.Required >= NodeCodec.BoundedStoreProtocol;
+        int? version = NamesVersion ? ApplicationVersion : null;
+        Entry = record.Encode(HasWrites, version);
         string? exceeded = record.FindExceededLimit(Entry);
         FitsInLog = exceeded is null;
         if (HasWrites && exceeded is not null)
         {
             Failure = ExceptionDispatchInfo.Capture(new ArgumentException(exceeded));
             HasWrites = false;
-            Entry = record.Encode(includesWrites: false);
+            Entry = record.Encode(includesWrites: false, version);
         }
 
+        Work = WorkPerEntry + Entry.Length + (WorkPerRead * record.ReadCount);
         Duration = Platform.ElapsedSince(began);
     }
 
@@ -76,8 +107,8 @@ internal abstract class TransactionCall(RaftNodeOptions options, ValueCodecs cod
 
 /// <inheritdoc/>
 internal sealed class TransactionCall<T>(
-    Func<RaftTransaction, T> function, RaftNodeOptions options, ValueCodecs codecs, CancellationToken cancellation)
-    : TransactionCall(options, codecs, cancellation)
+    Func<RaftTransaction, T> function, RaftNode<long> node, ValueCodecs codecs, CancellationToken cancellation)
+    : TransactionCall(node, codecs, cancellation)
 {
     private T _result = default!;
 

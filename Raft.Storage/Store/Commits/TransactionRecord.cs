@@ -20,10 +20,10 @@ internal sealed class TransactionRecord(StoreState state, long maxEntryBytes)
 
     public bool HasWrites => _writes.First is not null;
 
+    public long ReadCount => _readKeys + (_scans?.Sum(scan => (long)Math.Max(scan.Count, 1)) ?? 0);
+
     // The first owner is this object, which saves an allocation.
     private object Owner => _owner ?? this;
-
-    private long ReadCount => _readKeys + (_scans?.Sum(scan => (long)Math.Max(scan.Count, 1)) ?? 0);
 
     /// <summary>The function's own write of a key, which may be a removal, or else the state's item.</summary>
     public StoreItem? Read(string table, string key)
@@ -94,9 +94,14 @@ internal sealed class TransactionRecord(StoreState state, long maxEntryBytes)
     }
 
     /// <summary>Returns the entry without its header.</summary>
-    public byte[] Encode(bool includesWrites)
+    /// <param name="includesWrites">False for the reads alone.</param>
+    /// <param name="applicationVersion">The version under which the function ran; null for protocol 10.</param>
+    public byte[] Encode(bool includesWrites, int? applicationVersion)
     {
         OperationWriter writer = new(CommitHeader.Size);
+        if (applicationVersion is { } version)
+            writer.ApplicationVersion(version);
+
         foreach (StoreItem read in _reads.All())
             writer.Read(read.Table, read.Key, read.Stamp);
 

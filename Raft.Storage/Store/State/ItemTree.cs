@@ -10,6 +10,7 @@ namespace Raft.Storage.Store;
 /// <para>
 /// An inner node holds the first item of each child, and no other separators, so that a removed item is not kept alive.
 /// Each node also has the heads of its items, so that a search rarely loads an item or its key from memory.
+/// It also has their latest expiry, so that a scan skips any number of expired items in a few steps.
 /// </para>
 /// </remarks>
 internal sealed class ItemTree<TOrder>
@@ -26,6 +27,7 @@ internal sealed class ItemTree<TOrder>
     private int _count;
     private int _sharedLength; // which all items share, at least
     private Heads _heads; // from that offset on
+    private long _livesUntil; // the highest of all items below this node
 
     private ItemTree(object? owner, StoreItem[] items, ItemTree<TOrder>[]? children)
     {
@@ -35,6 +37,8 @@ internal sealed class ItemTree<TOrder>
     }
 
     public StoreItem? First => _count == 0 ? null : _items[0];
+
+    public StoreItem? Last => _count == 0 ? null : _children?[_count - 1].Last ?? _items[_count - 1];
 
     public StoreItem? Find(TOrder position)
     {
@@ -49,33 +53,39 @@ internal sealed class ItemTree<TOrder>
     /// <summary>All items, in ascending order.</summary>
     public IEnumerable<StoreItem> All() => First is { } first ? From(TOrder.Of(first)) : [];
 
-    /// <summary>The items at and after a position, in ascending order.</summary>
-    public IEnumerable<StoreItem> From(TOrder position)
+    /// <summary>The items at and after a position that have not expired by a time, in ascending order.</summary>
+    public IEnumerable<StoreItem> From(TOrder position, long time = 0)
     {
         for (StoreItem? next = null; ; position = TOrder.Of(next))
         {
-            ItemTree<TOrder> leaf = LeafFor(position, out next);
+            ItemTree<TOrder> leaf = LeafFor(position, time, out next) ?? Empty;
             for (int index = leaf.CountBefore(position); index < leaf._count; index++)
-                yield return leaf._items[index];
+            {
+                if (leaf._items[index].LivesUntil > time)
+                    yield return leaf._items[index];
+            }
 
             if (next is null)
                 yield break;
         }
     }
 
-    /// <summary>The items before a position, in descending order.</summary>
-    public IEnumerable<StoreItem> Before(TOrder position)
+    /// <summary>The items before a position that have not expired by a time, in descending order.</summary>
+    public IEnumerable<StoreItem> Before(TOrder position, long time = 0)
     {
         while (First is { } first && position.CompareTo(first) > 0)
         {
-            ItemTree<TOrder> leaf = this;
-            while (leaf._children is { } children)
-                leaf = children[leaf.CountBefore(position) - 1];
+            ItemTree<TOrder> node = this;
+            while (node._livesUntil > time && node._children is { } children)
+                node = children[node.CountBefore(position) - 1];
 
-            for (int index = leaf.CountBefore(position) - 1; index >= 0; index--)
-                yield return leaf._items[index];
+            for (int index = node.CountBefore(position) - 1; node._livesUntil > time && index >= 0; index--)
+            {
+                if (node._items[index].LivesUntil > time)
+                    yield return node._items[index];
+            }
 
-            position = TOrder.Of(leaf._items[0]);
+            position = TOrder.Of(node._items[0]);
         }
     }
 
@@ -139,12 +149,15 @@ internal sealed class ItemTree<TOrder>
         return index >= 0 ? index : Math.Max(~index - 1, 0);
     }
 
-    /// <summary>Finds the leaf to which a position belongs, and the first item after that leaf.</summary>
-    private ItemTree<TOrder> LeafFor(TOrder position, out StoreItem? next)
+    /// <summary>
+    /// Finds the leaf to which a position belongs, and the first item after that leaf. If all items of a node on the
+    /// way have expired, returns null and the first item after that node.
+    /// </summary>
+    private ItemTree<TOrder>? LeafFor(TOrder position, long time, out StoreItem? next)
     {
         next = null;
         ItemTree<TOrder> node = this;
-        while (node._children is { } children)
+        while (node._livesUntil > time && node._children is { } children)
         {
             int index = node.ChildFor(position);
             if (index + 1 < node._count)
@@ -153,7 +166,7 @@ internal sealed class ItemTree<TOrder>
             node = children[index];
         }
 
-        return node;
+        return node._livesUntil > time ? node : null;
     }
 
     private ItemTree<TOrder> OwnedBy(object owner) => _owner == owner ? this
@@ -162,6 +175,7 @@ internal sealed class ItemTree<TOrder>
             _count = _count,
             _sharedLength = _sharedLength,
             _heads = _heads,
+            _livesUntil = _livesUntil,
         };
 
     private ItemTree<TOrder> OwnChild(int index)
@@ -183,6 +197,7 @@ internal sealed class ItemTree<TOrder>
                 return InsertOrSplit(~found, item, child: null, isLastOfLevel);
 
             _items[found] = item;
+            OnReplaced(former, item);
             return null;
         }
 
@@ -190,6 +205,7 @@ internal sealed class ItemTree<TOrder>
         ItemTree<TOrder> child = OwnChild(index);
         ItemTree<TOrder>? sibling = child.Insert(position, item, isLastOfLevel && index == _count - 1, out former);
         UpdateFirstOf(index);
+        OnReplaced(former, item);
         return sibling is null ? null : InsertOrSplit(index + 1, sibling._items[0], sibling, isLastOfLevel);
     }
 
@@ -207,6 +223,7 @@ internal sealed class ItemTree<TOrder>
             new(_owner, new StoreItem[Capacity], _children is null ? null : new ItemTree<TOrder>[Capacity]);
         sibling.Append(this, from: kept);
         Truncate(kept);
+        LowerLivesUntil();
         UpdateHeads(); // half of the items may share more
         if (index < kept)
             InsertAt(index, item, child);
@@ -226,12 +243,14 @@ internal sealed class ItemTree<TOrder>
 
             StoreItem item = _items[found];
             RemoveAt(found);
+            OnReplaced(item, null);
             return item;
         }
 
         int index = ChildFor(position);
         ItemTree<TOrder> child = OwnChild(index);
         StoreItem? former = child.Delete(position);
+        OnReplaced(former, null);
         if (child._count == 0)
         {
             RemoveAt(index);
@@ -265,6 +284,24 @@ internal sealed class ItemTree<TOrder>
         UpdateHead(index);
     }
 
+    private void OnReplaced(StoreItem? former, StoreItem? item)
+    {
+        if (item?.LivesUntil >= _livesUntil)
+            _livesUntil = item.LivesUntil;
+        else if (former?.LivesUntil == _livesUntil)
+            LowerLivesUntil();
+    }
+
+    // The former value is an upper bound, so the search usually ends at the first item.
+    private void LowerLivesUntil()
+    {
+        long latest = 0;
+        for (int index = 0; index < _count && latest < _livesUntil; index++)
+            latest = Math.Max(latest, _children?[index]._livesUntil ?? _items[index].LivesUntil);
+
+        _livesUntil = latest;
+    }
+
     private void UpdateHead(int index)
     {
         TOrder position = TOrder.Of(_items[index]);
@@ -292,6 +329,7 @@ internal sealed class ItemTree<TOrder>
         _children?[index] = child!;
         _heads[index.._count].CopyTo(_heads[(index + 1)..]);
         _count++;
+        _livesUntil = Math.Max(_livesUntil, child?._livesUntil ?? item.LivesUntil);
         UpdateHead(index);
     }
 
@@ -308,6 +346,8 @@ internal sealed class ItemTree<TOrder>
         source._items.AsSpan(from..source._count).CopyTo(_items.AsSpan(_count));
         source._children?.AsSpan(from..source._count).CopyTo(_children.AsSpan(_count));
         _count += source._count - from;
+        _livesUntil = Math.Max(_livesUntil, source._livesUntil);
+        LowerLivesUntil();
         UpdateHeads();
     }
 

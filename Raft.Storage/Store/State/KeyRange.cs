@@ -31,11 +31,11 @@ internal readonly record struct KeyRange(string Table, string From = "", string?
 
     public bool Contains(StoreItem item) => Contains(item.Table, item.Key);
 
-    /// <summary>The items of a tree that lie in this range.</summary>
-    public IEnumerable<StoreItem> Scan(ItemTree<ByKey> items, bool descending)
+    /// <summary>The items of a tree that lie in this range, and have not expired by a time.</summary>
+    public IEnumerable<StoreItem> Scan(ItemTree<ByKey> items, bool descending, long time = 0)
     {
         ByKey end = To is null ? new(After(Table), "") : new(Table, To);
-        foreach (StoreItem item in descending ? items.Before(end) : items.From(new ByKey(Table, From)))
+        foreach (StoreItem item in descending ? items.Before(end, time) : items.From(new ByKey(Table, From), time))
         {
             if (!Contains(item))
                 yield break;

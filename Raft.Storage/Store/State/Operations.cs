@@ -28,16 +28,32 @@ internal enum Operation : byte
 
     /// <summary>A key.</summary>
     Remove = 4,
+
+    /// <summary>
+    /// The application version under which the function ran (4 bytes). It is the first operation of every transaction
+    /// of protocol 11, and only such a transaction removes expired keys.
+    /// </summary>
+    ApplicationVersion = 5,
 }
 
 /// <summary>Reads the operations of an entry, one after the other. The properties describe the current one.</summary>
-internal ref struct OperationReader(ReadOnlySpan<byte> entry, int from = CommitHeader.Size)
+internal ref struct OperationReader
 {
     // Lets the items of a table share one string. A race or a collision only costs another string.
     private static readonly Tuple<byte[], string>?[] RecentTables = new Tuple<byte[], string>?[256];
 
-    private ByteReader _bytes = new(entry, from);
+    private ByteReader _bytes;
     private string? _end;
+
+    public OperationReader(ReadOnlySpan<byte> entry, int from = CommitHeader.Size)
+    {
+        bool hasVersion = entry[from..] is [(byte)Operation.ApplicationVersion, ..];
+        _bytes = new ByteReader(entry, hasVersion ? from + 1 : from);
+        ApplicationVersion = hasVersion ? _bytes.Int() : null;
+    }
+
+    /// <summary>Null in an entry of protocol 10.</summary>
+    public int? ApplicationVersion { get; }
 
     public Operation Kind { get; private set; }
 
@@ -146,6 +162,9 @@ internal ref struct OperationWriter
         _bytes.ResetWrittenCount();
         Reserve(headerSize);
     }
+
+    public readonly void ApplicationVersion(int version) =>
+        new ByteWriter(Reserve(1 + sizeof(int))).Put((byte)Operation.ApplicationVersion).Put(version).End();
 
     public void Read(string table, string key, long stamp)
     {

@@ -45,13 +45,13 @@ internal sealed class SessionTable
         return table;
     }
 
-    /// <summary>Applies a commit to the state, unless a copy of it came before. Returns the first verdict.</summary>
-    public int CommitOnce(ReadOnlySpan<byte> entry, long term, StoreState state)
+    /// <summary>Applies a commit to the store, unless a copy of it came before. Returns the first verdict.</summary>
+    public int CommitOnce(ReadOnlySpan<byte> entry, long term, ReplicatedStore store)
     {
         CommitHeader header = CommitHeader.Read(entry);
-        Session session = _sessions.GetValueOrDefault(header.Session) ?? Open(header, state.Time);
+        Session session = _sessions.GetValueOrDefault(header.Session) ?? Open(header, store.State.Time);
         session.LastPosition = Interlocked.Increment(ref _position);
-        session.LastTime = state.Time;
+        session.LastTime = store.State.Time;
         for (; session.LowestAwaited < header.LowestAwaited; session.LowestAwaited++)
             session.Verdicts.Remove(session.LowestAwaited);
 
@@ -61,7 +61,7 @@ internal sealed class SessionTable
         if (header.Sequence < session.LowestAwaited || header.Position < session.ForgottenUpTo)
             return CommitVerdict.Forgotten;
 
-        return session.Verdicts[header.Sequence] = state.Commit(entry, term);
+        return session.Verdicts[header.Sequence] = store.Commit(entry, term);
     }
 
     public void Write(BinaryWriter writer)

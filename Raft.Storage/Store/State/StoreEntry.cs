@@ -2,7 +2,9 @@ using Raft.Storage.Serialization;
 
 namespace Raft.Storage.Store;
 
-/// <summary>The first byte of an entry of the store. The last three kinds came with protocol 10.</summary>
+/// <summary>
+/// The first byte of an entry of the store. The kinds from 16 on need protocol 10, and those from 19 on protocol 11.
+/// </summary>
 internal enum StoreEntryKind : byte
 {
     /// <summary>A <see cref="DictionaryCommand"/> that sets a key.</summary>
@@ -19,6 +21,12 @@ internal enum StoreEntryKind : byte
 
     /// <summary>A <see cref="TurnClaim"/>, which does not change the replicated state.</summary>
     Claim = 18,
+
+    /// <summary>Like <see cref="Expire"/>, but tables with few expired keys do not wait for those with many.</summary>
+    ExpireByTable = 19,
+
+    /// <summary>Sets the <see cref="SizeLimit"/> to the bytes that follow (8 bytes).</summary>
+    Limit = 20,
 }
 
 /// <summary>The start of a transaction's entry.</summary>
@@ -51,6 +59,12 @@ internal static class CommitVerdict
 
     /// <summary>This entry has had no effect, but an earlier copy of it may have.</summary>
     public const int Forgotten = -2;
+
+    /// <summary>The function has run under another application version than that in force.</summary>
+    public const int OutdatedVersion = -3;
+
+    /// <summary>The writes would exceed the <see cref="SizeLimit"/>. A dictionary's command may get this too.</summary>
+    public const int Full = -4;
 }
 
 /// <summary>

@@ -16,6 +16,15 @@ internal sealed record StoreItem(
     /// <summary>The table of the requests that have run once. No program can name it.</summary>
     public const string RequestTable = "\0";
 
+    /// <summary>About what an item needs beside its key and value. It decides entries, so it is frozen.</summary>
+    public const int Overhead = 160;
+
+    /// <summary>The time from which the key no longer exists.</summary>
+    public long LivesUntil => ExpiresAt == 0 ? long.MaxValue : ExpiresAt;
+
+    /// <summary>The bytes that count for this item or change.</summary>
+    public long Cost => CostOf(Key, Value?.Length ?? 0);
+
     /// <summary>What this item adds to the hash of a range. Entries hold such sums, so this is frozen.</summary>
     public long Fingerprint
     {
@@ -28,6 +37,9 @@ internal sealed record StoreItem(
             return SplitMix.Mix(hash);
         }
     }
+
+    public static long CostOf(string key, int valueLength) =>
+        Overhead + (sizeof(char) * (long)key.Length) + valueLength;
 }
 
 /// <summary>The position of an item in one order of the items.</summary>

@@ -6,80 +6,160 @@ namespace Raft.Storage.Store;
 /// <summary>Writes and reads the snapshots of a store or a dictionary.</summary>
 /// <remarks>
 /// <code>
-/// format 1   1, older items, history, and HistoryBase only if the versions jump there
-/// format 2   2, Time, HistoryBase, the sessions, older items, history
+/// format 1   1, earlier items, latest changes, and the history's base if the versions jump there or more follows
+/// format 2   2, time, the history's base, the sessions, earlier items, latest changes
+/// format 3   3, the size limit, and then as format 2
 /// </code>
-/// A state has format 1 until its first transaction, so that earlier releases can read a dictionary. Older items are
-/// those that are not in the history. Both lists begin with their length. A change has its key, version and value. In
-/// format 2 its stamp, its expiry and its table follow; the table only if it differs from that of the change before.
+/// A state has format 1 until its first transaction, so that earlier releases can read a dictionary. It has format 3
+/// only while it has a limit. Earlier items are those that are not among the latest changes. Each list begins with its
+/// length. A change has its key, version and value. From format 2 on, its stamp, its expiry and its table follow; the
+/// table only if it differs from that of the change before.
+/// <para>
+/// Each format may end with the tables' histories, which are what the <see cref="ChangeHistory"/> knows beyond the
+/// latest changes. Release 0.15.0 ignores them, and a digest leaves them out.
+/// </para>
 /// </remarks>
 internal static class StoreSnapshot
 {
     private const byte DictionaryFormat = 1;
     private const byte StoreFormat = 2;
+    private const byte LimitedFormat = 3;
     private const int Removal = -1; // in place of a value's length
     private const int BufferSize = 64 * 1024;
 
-    /// <summary>Returns a function that writes the snapshot on any thread. The state must no longer change.</summary>
-    /// <param name="state">The items.</param>
-    /// <param name="sessions">Copied before this method returns.</param>
+    /// <summary>Returns a function that writes the snapshot on any thread, while the store goes on changing.</summary>
+    /// <param name="store">The store.</param>
     /// <param name="isDigest">
-    /// Whether to leave out the end of format 1, which a node lacks if it has loaded an older release's snapshot.
+    /// Whether to leave out the ends of the formats, which a node lacks if it has loaded an older release's snapshot.
     /// </param>
-    public static Action<Stream> Capture(StoreState state, SessionTable sessions, bool isDigest)
+    public static Action<Stream> Capture(ReplicatedStore store, bool isDigest)
     {
-        bool isStore = sessions.Position > 0;
-        using MemoryStream head = new();
-        using BinaryWriter headWriter = new(head);
-        headWriter.Write(isStore ? StoreFormat : DictionaryFormat);
-        if (isStore)
-        {
-            headWriter.Write(state.Time);
-            headWriter.Write(state.HistoryBase);
-            sessions.Write(headWriter);
-        }
-
-        byte[] headBytes = head.ToArray();
+        byte[] head = EncodeHead(store);
+        bool isStore = head[0] != DictionaryFormat;
+        StoreState state = store.State.Fork();
+        ChangeHistory history = store.History;
+        StoreItem[] latest = [.. history.Latest];
+        long historyBase = history.Base;
+        Action<BinaryWriter>? writeTables = isDigest ? null : CaptureTableHistories(history);
+        bool endsWithBase =
+            !isStore && !isDigest && (writeTables is not null || historyBase != UsualHistoryBase(latest));
         return snapshot =>
         {
             // Disposing of the writer flushes the buffer, and leaves the snapshot open.
             using BinaryWriter writer =
                 new(new BufferedStream(snapshot, BufferSize), StrictUtf8.Encoding, leaveOpen: true);
-            writer.Write(headBytes);
-            WriteChanges(writer, state.Items.Where(item => item.Version <= state.HistoryBase), isStore);
-            WriteChanges(writer, state.History, isStore);
-            if (!isStore && !isDigest && state.HistoryBase != UsualHistoryBase(state))
-                writer.Write(state.HistoryBase);
+            writer.Write(head);
+            WriteChanges(writer, state.Items.Where(item => item.Version <= historyBase), isStore);
+            WriteChanges(writer, latest, isStore);
+            if (endsWithBase)
+                writer.Write(historyBase);
+
+            writeTables?.Invoke(writer);
         };
     }
 
     /// <exception cref="InvalidDataException">The format is unknown.</exception>
-    public static (StoreState State, SessionTable Sessions) Read(Stream snapshot)
+    public static ReplicatedStore Read(Stream snapshot)
     {
         using BinaryReader reader = new(snapshot, StrictUtf8.Encoding, leaveOpen: true);
         byte format = reader.ReadByte();
-        if (format is not (DictionaryFormat or StoreFormat))
+        if (format is not (DictionaryFormat or StoreFormat or LimitedFormat))
             throw new InvalidDataException("The snapshot was written by another state machine, or by a later release.");
 
-        bool isStore = format == StoreFormat;
-        StoreState state = new() { Time = isStore ? reader.ReadInt64() : 0 };
-        long historyBase = isStore ? reader.ReadInt64() : 0;
-        SessionTable sessions = isStore ? SessionTable.Read(reader) : new();
-        state.HistoryBase = long.MaxValue; // keeps the older items out of the history
-        ReadChanges(reader, state, isStore);
-        state.HistoryBase = historyBase;
-        ReadChanges(reader, state, isStore);
-        if (!isStore)
-        {
-            byte[] end = reader.ReadBytes(sizeof(long));
-            bool hasBase = end.Length == sizeof(long);
-            state.HistoryBase = hasBase ? BinaryPrimitives.ReadInt64LittleEndian(end) : UsualHistoryBase(state);
-        }
+        bool isStore = format != DictionaryFormat;
+        SizeLimit limit = format == LimitedFormat ? new(reader.ReadInt64(), reader.ReadInt64()) : SizeLimit.None;
+        long time = isStore ? reader.ReadInt64() : 0;
+        long? historyBase = isStore ? reader.ReadInt64() : null;
+        ReplicatedStore store = new() { Sessions = isStore ? SessionTable.Read(reader) : new() };
+        foreach (StoreItem item in ReadChanges(reader, isStore))
+            store.Load(item, isInHistory: false);
 
-        return (state, sessions);
+        StoreItem[] latest = [.. ReadChanges(reader, isStore)];
+        store.History.BeginAfter(historyBase ?? TryReadNumber(reader) ?? UsualHistoryBase(latest));
+        foreach (StoreItem change in latest)
+            store.Load(change, isInHistory: true);
+
+        store.AdvanceTime(time);
+        ReadTableHistories(reader, store);
+        store.Limit = limit; // last, because the latest changes may be from before a lower limit
+        return store;
     }
 
-    private static long UsualHistoryBase(StoreState state) => state.History.FirstOrDefault()?.Version - 1 ?? 0;
+    private static long UsualHistoryBase(StoreItem[] latest) => latest is [var first, ..] ? first.Version - 1 : 0;
+
+    private static long? TryReadNumber(BinaryReader reader) =>
+        reader.ReadBytes(sizeof(long)) is [_, ..] bytes ? BinaryPrimitives.ReadInt64LittleEndian(bytes) : null;
+
+    private static byte[] EncodeHead(ReplicatedStore store)
+    {
+        bool isLimited = store.Limit != SizeLimit.None;
+        if (!isLimited && store.Sessions.Position == 0)
+            return [DictionaryFormat];
+
+        using MemoryStream head = new();
+        using BinaryWriter writer = new(head);
+        writer.Write(isLimited ? LimitedFormat : StoreFormat);
+        if (isLimited)
+        {
+            writer.Write(store.Limit.Bytes);
+            writer.Write(store.Limit.ReserveEnd);
+        }
+
+        writer.Write(store.State.Time);
+        writer.Write(store.History.Base);
+        store.Sessions.Write(writer);
+        return head.ToArray();
+    }
+
+    /// <summary>Null if the latest changes tell all.</summary>
+    private static Action<BinaryWriter>? CaptureTableHistories(ChangeHistory history)
+    {
+        TableChanges[] tables = history.ChangesOfAllTables();
+        long historyBase = history.Base;
+        long earliest = history.Earliest;
+        long baseOfOthers = history.BaseOfOthers;
+        if (historyBase == 0 && Array.TrueForAll(tables, table => table.Joined.First is null))
+            return null;
+
+        return writer =>
+        {
+            writer.Write(earliest);
+            writer.Write(baseOfOthers);
+            writer.Write(tables.Length);
+            foreach (TableChanges table in tables)
+            {
+                writer.Write(table.Name);
+                writer.Write(table.Base);
+                WriteChanges(writer, table.Changes.All().TakeWhile(one => one.Version <= historyBase), isStore: true);
+                writer.Write(table.Joined.All().Count());
+                foreach (StoreItem joined in table.Joined.All())
+                    writer.Write(joined.Version);
+            }
+        };
+    }
+
+    private static void ReadTableHistories(BinaryReader reader, ReplicatedStore store)
+    {
+        if (TryReadNumber(reader) is not { } earliest)
+        {
+            // Release 0.15.0 may have ended a transaction while its table had expired keys.
+            foreach (StoreTable table in store.Tables.WithFewestExpired(int.MaxValue))
+                store.History.JoinLatestToNext(table.Name);
+
+            return;
+        }
+
+        store.History.Earliest = earliest;
+        store.History.BaseOfOthers = reader.ReadInt64();
+        for (int left = reader.ReadInt32(); left > 0; left--)
+        {
+            string name = reader.ReadString();
+            long baseVersion = reader.ReadInt64();
+            StoreItem[] older = [.. ReadChanges(reader, isStore: true)];
+            long[] joined = [.. Enumerable.Range(0, reader.ReadInt32()).Select(_ => reader.ReadInt64())];
+            store.History.Load(name, baseVersion, older, joined);
+        }
+    }
 
     private static void WriteChanges(BinaryWriter writer, IEnumerable<StoreItem> changes, bool isStore)
     {
@@ -102,7 +182,7 @@ internal static class StoreSnapshot
         }
     }
 
-    private static void ReadChanges(BinaryReader reader, StoreState state, bool isStore)
+    private static IEnumerable<StoreItem> ReadChanges(BinaryReader reader, bool isStore)
     {
         string table = StoreItem.DictionaryTable;
         for (int left = reader.ReadInt32(); left > 0; left--)
@@ -116,7 +196,7 @@ internal static class StoreSnapshot
             if (isStore && reader.ReadBoolean())
                 table = reader.ReadString();
 
-            state.Put(new StoreItem(table, key, value, version, stamp, expiresAt));
+            yield return new StoreItem(table, key, value, version, stamp, expiresAt);
         }
     }
 }

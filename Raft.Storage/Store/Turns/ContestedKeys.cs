@@ -1,21 +1,32 @@
 namespace Raft.Storage.Store;
 
 /// <summary>
-/// The keys that this node's next claim declares hot. A key stays for one or two periods after the last sign that
+/// The keys that a lane's next claim declares hot. A key stays for one or two periods after the last sign that
 /// transactions compete for it. Not thread-safe.
 /// </summary>
-/// <param name="maxBytes">The space for keys in a claim.</param>
-internal sealed class ContestedKeys(long maxBytes)
+/// <param name="tables">The lane's tables. Keys of other tables are left out.</param>
+/// <param name="maxBytes">The space in a claim, of which the tables and the keys each get half.</param>
+internal sealed class ContestedKeys(TableSet tables, long maxBytes)
 {
     /// <summary>The losses in its turn after which a transaction claims whole tables, since its keys vary.</summary>
     private const int MaxLossesInTurn = 2;
 
-    private HotKeys _ofThisPeriod = new(maxBytes);
-    private HotKeys _ofTwoPeriods = new(maxBytes);
+    private HotKeys _ofThisPeriod = new(maxBytes / 2);
+    private HotKeys _ofTwoPeriods = new(maxBytes / 2);
     private TimeSpan _periodBegan;
 
     /// <summary>Whether keys were added since the last claim.</summary>
     public bool HasNewKeys { get; private set; }
+
+    /// <summary>Whether a claim has space to name each table twice: as one of its lane, and as wholly hot.</summary>
+    public static bool CanName(TableSet tables, long maxBytes)
+    {
+        long bytes = 0;
+        foreach (string table in tables.Names)
+            bytes += 2 * HotKeys.SizeOf(new KeyRange(table));
+
+        return bytes <= maxBytes / 2;
+    }
 
     /// <summary>Adds all that a starving transaction has read. Returns whether any of it is new.</summary>
     public bool Protect(TransactionCall call)
@@ -44,7 +55,7 @@ internal sealed class ContestedKeys(long maxBytes)
         if (now - _periodBegan >= period)
         {
             _ofTwoPeriods = _ofThisPeriod;
-            _ofThisPeriod = new HotKeys(maxBytes);
+            _ofThisPeriod = new HotKeys(maxBytes / 2);
             _periodBegan = now;
         }
 
@@ -54,8 +65,8 @@ internal sealed class ContestedKeys(long maxBytes)
 
     public void Clear()
     {
-        _ofThisPeriod = new HotKeys(maxBytes);
-        _ofTwoPeriods = new HotKeys(maxBytes);
+        _ofThisPeriod = new HotKeys(maxBytes / 2);
+        _ofTwoPeriods = new HotKeys(maxBytes / 2);
         HasNewKeys = false;
     }
 
@@ -73,9 +84,23 @@ internal sealed class ContestedKeys(long maxBytes)
 
     private bool Add(KeyRange range, bool isRequired)
     {
-        _ofThisPeriod.Add(range, isRequired);
-        bool hasGrown = _ofTwoPeriods.Add(range, isRequired);
+        if (!tables.Contains(range.Table))
+            return false;
+
+        AddTo(_ofThisPeriod, range, isRequired);
+        bool hasGrown = AddTo(_ofTwoPeriods, range, isRequired);
         HasNewKeys |= hasGrown;
+        return hasGrown;
+    }
+
+    // A lane for all tables has no space to name them.
+    private bool AddTo(HotKeys keys, KeyRange range, bool isRequired)
+    {
+        if (tables != TableSet.All)
+            return keys.Add(range, isRequired);
+
+        bool hasGrown = !keys.IsEverything;
+        keys.IsEverything = true;
         return hasGrown;
     }
 }

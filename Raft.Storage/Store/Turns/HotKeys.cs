@@ -1,7 +1,7 @@
 namespace Raft.Storage.Store;
 
 /// <summary>The keys whose writers must wait for a turn. Not thread-safe.</summary>
-/// <param name="maxBytes">Bounds the set by the size of its encoding.</param>
+/// <param name="maxBytes">Bounds the encoding of the keys and ranges. Whole tables do not count.</param>
 internal sealed class HotKeys(long maxBytes)
 {
     // At least what a name, and an operation without its texts, take in an entry.
@@ -15,15 +15,9 @@ internal sealed class HotKeys(long maxBytes)
     /// <summary>Whether all keys of all tables count as hot.</summary>
     public bool IsEverything { get; set; }
 
-    /// <summary>Reads what <see cref="Write"/> has written.</summary>
-    public static HotKeys Read(OperationReader reads)
-    {
-        HotKeys hot = new(long.MaxValue);
-        while (reads.MoveNext())
-            hot.Add(reads.Range, isRequired: true);
-
-        return hot;
-    }
+    /// <summary>At least the bytes that a range takes in a claim.</summary>
+    public static long SizeOf(KeyRange range) =>
+        BytesPerRange + (BytesPerChar * ((long)range.Table.Length + range.From.Length + (range.To?.Length ?? 0)));
 
     public bool Contains(string table, string key)
     {
@@ -40,26 +34,20 @@ internal sealed class HotKeys(long maxBytes)
     }
 
     /// <summary>Returns whether the set has grown.</summary>
-    /// <param name="range">The keys. The id of a request is used once, so it never becomes hot.</param>
-    /// <param name="isRequired">Whether everything becomes hot if they do not fit. Otherwise they are left out.</param>
+    /// <param name="range">The keys.</param>
+    /// <param name="isRequired">Whether their table becomes hot if they do not fit. If not, they are left out.</param>
     public bool Add(KeyRange range, bool isRequired)
     {
         // Only the bounds of a range may be invalid Unicode.
         bool isKey = range.IsOneKey && !range.From.AsSpan().ContainsAnyInRange('\uD800', '\uDFFF');
         bool isKnown = isKey ? _keys.Contains(new ByKey(range.Table, range.From)) : _ranges.Contains(range);
-        if (isKnown || IsEverything || range.Table == StoreItem.RequestTable)
+        KeyRange table = new(range.Table);
+        if (isKnown || IsEverything || (_ranges.Count > 0 && _ranges.Contains(table)))
             return false;
 
-        if (_ranges.Count > 0 && _ranges.Contains(new KeyRange(range.Table)))
-            return false;
-
-        long chars = (long)range.Table.Length + range.From.Length + (range.To?.Length ?? 0);
-        long bytes = _bytes + BytesPerRange + (BytesPerChar * chars);
-        if (bytes > maxBytes)
-        {
-            IsEverything = isRequired;
-            return isRequired;
-        }
+        long bytes = _bytes + SizeOf(range);
+        if (range == table || bytes > maxBytes)
+            return (isRequired || range == table) && _ranges.Add(table);
 
         _bytes = bytes;
         return isKey ? _keys.Add(new ByKey(range.Table, range.From)) : _ranges.Add(range);
