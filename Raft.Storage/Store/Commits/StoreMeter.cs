@@ -8,8 +8,6 @@ internal sealed class StoreMeter(NodeMeter meter)
     /// <summary>Each table is a time series, so the smaller tables beyond these are summed up.</summary>
     private const int MaxTables = 100;
 
-    private const string TableTag = "raft.table";
-
     public Action OnCommit { get; } = meter.AddCounter("raft.store.commits", "Transactions that have written.");
 
     public Action OnConflict { get; } =
@@ -32,7 +30,7 @@ internal sealed class StoreMeter(NodeMeter meter)
             "The size at which the store is full; 0 while that is out of reach.", unit: "By");
 
         static KeyValuePair<string, object?> Tag(string table) =>
-            new(TableTag, table == StoreItem.RequestTable ? "(requests)" : table);
+            new("raft.table", table == StoreItem.RequestTable ? "(requests)" : table);
     }
 
     private static IEnumerable<(string Name, long Rows, long Bytes)> Sizes(StoreEngine engine)
