@@ -19,7 +19,7 @@ internal sealed class NodeMember
     // Callers retry a deferred proposal just as they do when there is no leader.
     private const ProposeResult RetryLater = ProposeResult.NotLeader;
 
-    private static readonly long ShareOfHeapForLog = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 16;
+    private static readonly long ShareOfHeapForLog = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 32;
 
     private readonly RaftNodeOptions _options;
     private readonly ILogger _logger;

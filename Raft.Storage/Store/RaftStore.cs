@@ -119,17 +119,13 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     /// still take effect.</exception>
     /// <exception cref="ArgumentException">The transaction writes, and reads more than 100,000 items or exceeds
     /// <see cref="RaftOptions.MaxEntryBytes"/>.</exception>
-    public Task<T> RunAsync<T>(Func<RaftTransaction, T> function, CancellationToken cancellationToken = default)
-    {
-        EnsureCallable(function);
-        TransactionCall<T> call = new(function, _engine.Node, _codecs, cancellationToken);
-        return (_committer ?? CreateCommitter()).RunAsync(call);
-    }
+    public Task<T> RunAsync<T>(Func<RaftTransaction, T> function, CancellationToken cancellationToken = default) =>
+        CommitAsync(function, function, cancellationToken);
 
     /// <summary>Runs a transaction without a result.</summary>
     /// <inheritdoc cref="RunAsync{T}(Func{RaftTransaction, T}, CancellationToken)" path="/param|/exception"/>
     public Task RunAsync(Action<RaftTransaction> function, CancellationToken cancellationToken = default) =>
-        RunAsync(WithResult(function), cancellationToken);
+        CommitAsync(WithResult(function), function, cancellationToken);
 
     /// <summary>
     /// Runs a transaction once for each id. Within <see cref="RequestLifetime"/>, a retry at any node gets the first
@@ -146,13 +142,8 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     /// <exception cref="RaftOutcomeUnknownException">It may take effect. Retry with the same id.</exception>
     public Task<T> RunOnceAsync<T>(
         string requestId, object? request, Func<RaftTransaction, T> function,
-        CancellationToken cancellationToken = default)
-    {
-        ArgumentException.ThrowIfNullOrEmpty(requestId);
-        EnsureCallable(function);
-        OnceRequest once = _codecs.Identify(requestId, request);
-        return RunAsync(transaction => once.Run(transaction, function, _codecs, RequestLifetime), cancellationToken);
-    }
+        CancellationToken cancellationToken = default) =>
+        CommitOnceAsync(requestId, request, function, function, cancellationToken);
 
     /// <summary>Runs a transaction without a result, once for each id.</summary>
     /// <inheritdoc cref="RunOnceAsync{T}(string, object, Func{RaftTransaction, T}, CancellationToken)"
@@ -160,11 +151,11 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     public Task RunOnceAsync(
         string requestId, object? request, Action<RaftTransaction> function,
         CancellationToken cancellationToken = default) =>
-        RunOnceAsync(requestId, request, WithResult(function), cancellationToken);
+        CommitOnceAsync(requestId, request, WithResult(function), function, cancellationToken);
 
     /// <summary>Reads all tables as of one moment, with every write that any node has acknowledged.</summary>
     /// <typeparam name="T">The type of the result.</typeparam>
-    /// <param name="function">Runs once, and cannot write. It may take long, since it delays nobody.</param>
+    /// <param name="function">Runs once, and cannot write. It may take long, since it delays no write.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <exception cref="RaftUnavailableException">No majority confirmed the read within
     /// <see cref="RaftNodeOptions.Timeout"/>, or this node has stopped.</exception>
@@ -283,6 +274,23 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
             function(transaction);
             return true;
         };
+    }
+
+    private Task<T> CommitAsync<T>(Func<RaftTransaction, T> function, Delegate passed, CancellationToken cancellation)
+    {
+        EnsureCallable(function);
+        TransactionCall<T> call = new(function, _engine.Node, _codecs, cancellation) { Function = passed };
+        return (_committer ?? CreateCommitter()).RunAsync(call);
+    }
+
+    private Task<T> CommitOnceAsync<T>(
+        string requestId, object? request, Func<RaftTransaction, T> function, Delegate passed,
+        CancellationToken cancellation)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(requestId);
+        EnsureCallable(function);
+        OnceRequest once = _codecs.Identify(requestId, request);
+        return CommitAsync(tx => once.Run(tx, function, _codecs, RequestLifetime), passed, cancellation);
     }
 
     private Committer CreateCommitter()

@@ -47,9 +47,6 @@ public sealed class RaftTransaction
         }
     }
 
-    /// <summary>Whether anything has tried to use the transaction after its function.</summary>
-    internal bool WasUsedAfterItsEnd { get; private set; }
-
     /// <summary>Gets a value.</summary>
     /// <typeparam name="T">The type of the table's values.</typeparam>
     /// <param name="table">The table.</param>
@@ -152,12 +149,11 @@ public sealed class RaftTransaction
         try
         {
             T result = function(this);
-            _hasEnded = true;
-            if (_record is not null && LazyQueries.MayBeIn(result) && LazyQueries.Use(result, this))
+            if (_record is not null && LazyQueries.AreIn(result, this))
             {
                 throw new InvalidOperationException(
-                    "The function returns a lazy query that uses its transaction, and so nothing was written. End "
-                    + "the query with ToList.");
+                    "The function returns a lazy query that refers to its transaction, and so nothing was written. "
+                    + "End the query with ToList.");
             }
 
             return result;
@@ -215,7 +211,6 @@ public sealed class RaftTransaction
     {
         if (_hasEnded)
         {
-            WasUsedAfterItsEnd = true;
             throw new InvalidOperationException(
                 "The transaction has ended with its function. Do not keep it, and return a scan with ToList.");
         }

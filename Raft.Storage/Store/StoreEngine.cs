@@ -14,6 +14,7 @@ internal sealed class StoreEngine(object owner)
     // The leader removes an expired key within this time. After it, a reader that finds one does not wait for that.
     private const long ExpiryToleranceMilliseconds = 100;
 
+    private static readonly TimeSpan LoadPollInterval = TimeSpan.FromMilliseconds(50);
     private static readonly byte[] ExpireEntry = [(byte)StoreEntryKind.Expire];
     private static readonly byte[] ExpireByTableEntry = [(byte)StoreEntryKind.ExpireByTable];
 
@@ -38,6 +39,9 @@ internal sealed class StoreEngine(object owner)
     public Lock Lock { get; } = new();
 
     public ReplicatedStore Store => _store;
+
+    /// <summary>Whether the store is empty only because a snapshot is being loaded in its place.</summary>
+    public bool IsLoading { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     public WatchFeeds Feeds { get; } = new();
 
@@ -83,7 +87,7 @@ internal sealed class StoreEngine(object owner)
     public void Reset()
     {
         NodeBinding.EnsureReleased(owner, BoundNode);
-        Replace(new ReplicatedStore());
+        Replace(new ReplicatedStore(), applicationVersion: 0, isLoading: false);
     }
 
     /// <inheritdoc cref="ReplicatedStore.Apply(ReadOnlySpan{byte}, long, long)"/>
@@ -116,11 +120,16 @@ internal sealed class StoreEngine(object owner)
             return StoreSnapshot.Capture(_store, isDigest);
     }
 
+    /// <summary>
+    /// Drops the present state first, because a full store does not fit into the heap twice. Functions then run on an
+    /// empty state, as after a start, and reads wait for the apply loop.
+    /// </summary>
     public void Restore(Stream snapshot)
     {
+        int version = ApplicationVersion; // the node has set that of the snapshot
+        Replace(new ReplicatedStore(), version, isLoading: true);
         ReplicatedStore store = StoreSnapshot.Read(snapshot);
-        store.State.ApplicationVersion = _store.State.ApplicationVersion; // the node has set that of the snapshot
-        Replace(store);
+        Replace(store, version, isLoading: false);
         if (store.State.FirstExpiry is not null)
             OnEarlierExpiry();
     }
@@ -160,7 +169,16 @@ internal sealed class StoreEngine(object owner)
         Task expiry = ProposeExpiryAsync(Node, cancellation);
         await expiry.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellation.ThrowIfCancellationRequested();
-        return Snapshot;
+        lock (Lock)
+            return IsLoading ? state : Snapshot;
+    }
+
+    /// <summary>Completes when no snapshot is being loaded, or the node has stopped.</summary>
+    public async Task LoadedAsync(CancellationToken cancellation)
+    {
+        RaftNode<long> node = Node;
+        while (IsLoading && !node.Completion.IsCompleted)
+            await Platform.Delay(LoadPollInterval, cancellation).ConfigureAwait(false);
     }
 
     private static Task<long> ProposeExpiryAsync(RaftNode<long> node, CancellationToken cancellation)
@@ -169,11 +187,13 @@ internal sealed class StoreEngine(object owner)
         return node.Requests.ProposeAsync<long>(isByTable ? ExpireByTableEntry : ExpireEntry, null, cancellation);
     }
 
-    private void Replace(ReplicatedStore store)
+    private void Replace(ReplicatedStore store, int applicationVersion, bool isLoading)
     {
+        store.State.ApplicationVersion = applicationVersion;
         lock (Lock)
         {
             Feeds.DetachAll(_store.State.Version);
+            IsLoading = isLoading;
             _store = store;
             _snapshot = null;
         }

@@ -41,7 +41,7 @@ internal sealed class FullStoreTests
     }
 
     [Test]
-    public void TheReserve_Ends_AndALowerLimitGivesOneButNoSecond()
+    public void TheReserve_KeepsHalfForDraining_AndALowerLimitGivesOneButNoSecond()
     {
         LoneStore lone = new();
         lone.Set("jobs", 0, 100, length: 10_000);
@@ -51,10 +51,13 @@ internal sealed class FullStoreTests
             lone.Reload();
             int added = Enumerable.Range(0, 1000)
                 .Count(table => lone.Set($"{round}/{table}", 0, 1, length: 862) == CommitVerdict.Valid);
-            Assert.That(added, Is.EqualTo(round == 0 ? 64 : 0), "rows of 1 KiB");
+            Assert.That(added, Is.EqualTo(round == 0 ? 32 : 0), "rows of 1 KiB");
         }
 
-        Assert.That(lone.Set("jobs", 0, 100, length: 10_000), Is.EqualTo(CommitVerdict.Valid));
+        Assert.That(lone.Set(StoreItem.RequestTable, 0, 1, lifetime: 1000), Is.EqualTo(CommitVerdict.Full));
+        Assert.That(lone.Commit(("cursors", "", 9, 0), ("leases", "0", 9, 1000)), Is.EqualTo(CommitVerdict.Valid));
+        Assert.That(lone.Commit(("done", "0", 10_100, 0), ("jobs", "0", null, 0)), Is.EqualTo(CommitVerdict.Valid));
+        Assert.That(lone.Set("jobs", 1, 99, length: 10_000), Is.EqualTo(CommitVerdict.Valid));
         lone.Apply(SizeLimit.EntryFor(SizeLimit.Unlimited));
         Assert.That(LoneStore.Save(lone.Store, isDigest: false)[0], Is.EqualTo(2), "the format of release 0.15.0");
     }
@@ -71,14 +74,14 @@ internal sealed class FullStoreTests
         Assert.That(lone.Set("cache", 9, 9, lifetime: 5, length: 10_000), Is.EqualTo(CommitVerdict.Valid));
     }
 
-    /// <summary>Of each heap of 96 MiB, 60 MiB are usable, and the application takes most of that.</summary>
+    /// <summary>Of each heap of 96 MiB, 52 MiB are usable, and the application takes most of that.</summary>
     [Test]
     public void TheLimit_FollowsTheHeapsOfAMajority_AndTheHealthCheckWarnsBefore()
     {
         using SimulatedNodes<long> cluster = SimulatedStores.Start(3);
         foreach (SimulatedRaftNode<long> node in cluster.Nodes)
         {
-            long application = (node.Id == 1 ? 56 : 50) * Megabyte;
+            long application = (node.Id == 1 ? 48 : 42) * Megabyte;
             node.Heap = () => (96 * Megabyte, application + node.Store.Engine.Store.Tables.Bytes);
         }
 
@@ -110,9 +113,12 @@ internal sealed class FullStoreTests
         while (estimate.Update(size, Use(size)) > size)
             size += Megabyte;
 
-        Assert.That(Use(size).Live, Is.InRange(0.72 * heap, 0.8 * heap));
-        long capacity = estimate.Update(size - (50 * Megabyte), Use(size));
-        Assert.That(capacity, Is.GreaterThan(size - (10 * Megabyte)), "the history keeps removed rows alive");
+        Assert.That(Use(size).Live, Is.InRange(0.64 * heap, 0.72 * heap));
+        long whenFull = estimate.Update(size, Use(size));
+
+        // The history keeps removed rows alive, so the heap stays as it is.
+        long drained = size - (50 * Megabyte);
+        Assert.That(estimate.Update(drained, Use(size)), Is.EqualTo(whenFull).And.GreaterThan(drained));
 
         HeapUse Use(long size) => new(heap, (100 * Megabyte) + (long)(factor * size), size);
     }

@@ -97,6 +97,14 @@ internal sealed class StoreDeployTests
     }
 
     [Test]
+    public void ASecondType_HeedsTheNotes_AlsoIfTheRowHasObjectsOfTheFirst([Values] bool isBossActive)
+    {
+        Assert.That(() => Read<Employee, Card>(new Employee(new Employee(null, isBossActive), Active: false)),
+            Throws.InstanceOf<SerializationException>());
+        Assert.That(Read<Employee, Card>(new Employee(new Employee(null))).Boss, Is.EqualTo(new Employee(null)));
+    }
+
+    [Test]
     public void AnAddedMember_IsIgnored_AlthoughAnotherClassHasSetOneOfThatName() =>
         Assert.That(Read<LaterTeam, Team>(new LaterTeam(new User("ann", Active: false))).Lead.Active, Is.False);
 
@@ -203,6 +211,10 @@ internal sealed class StoreDeployTests
     private sealed record User(string Name, bool Active = true, int Rank = 3, string? Role = "guest");
 
     private sealed record Profile(string Name);
+
+    private sealed record Employee(Employee? Boss, bool Active = true);
+
+    private sealed record Card(Employee? Boss);
 
     private sealed record Team(User Lead);
 

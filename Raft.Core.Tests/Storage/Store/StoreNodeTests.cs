@@ -168,7 +168,7 @@ internal sealed class StoreNodeTests
 
     [Test]
     [Category("Threads")]
-    public async Task LongReads_LeaveTheThreadPoolToTheCommits_AndKeepTheirCallersAmbientValues()
+    public async Task LongFunctions_LeaveTheThreadPoolToTheCommits_AndKeepTheirAmbientValues([Values] bool mayWrite)
     {
         RaftStore store = new();
         using TemporaryDirectory directory = new();
@@ -177,16 +177,26 @@ internal sealed class StoreNodeTests
         int readers = 10 * Environment.ProcessorCount;
         using CountdownEvent begun = new(readers);
         using ManualResetEventSlim written = new();
-        AsyncLocal<int> tenant = new() { Value = 7 };
-
-        Task<(int Tenant, bool IsInPool)>[] reads = [.. Enumerable.Range(0, readers).Select(_ => store.ReadAsync(_ =>
+        AsyncLocal<int> tenant = new();
+        Func<RaftTransaction, (int Tenant, bool IsInPool)> function = tx =>
         {
+            if (tenant.Value == 0)
+            {
+                Thread.Sleep(20); // by which the function is known to be slow
+                return default;
+            }
+
             begun.Signal();
             written.Wait();
             return (tenant.Value, Thread.CurrentThread.IsThreadPoolThread);
-        }))];
+        };
+        await store.RunAsync(function);
+        tenant.Value = 7;
+
+        Task<(int Tenant, bool IsInPool)>[] reads = [.. Enumerable.Range(0, readers)
+            .Select(_ => Task.Run(() => mayWrite ? store.RunAsync(function) : store.ReadAsync(function)))];
         await TestCluster.UntilAsync(() => begun.IsSet);
-        await store.RunAsync(tx => tx.Increment(Numbers, "a"));
+        await store.RunAsync(static tx => tx.Increment(Numbers, "a"));
         written.Set();
 
         (int Tenant, bool IsInPool)[] seen = await Task.WhenAll(reads);

@@ -94,6 +94,29 @@ internal sealed class StoreWatchTests
     }
 
     [Test]
+    public void WhileASnapshotIsLoaded_TheOldStateIsGone_AndWatchesWaitForTheNewOne()
+    {
+        using SimulatedNodes<long> cluster = SimulatedStores.Start(1);
+        SimulatedRaftNode<long> node = cluster[1];
+        node.Write(tx => tx.Set(Settings, "a", ""));
+        IAsyncEnumerator<Change> watch = Begin(node, Settings);
+        Next(node, watch);
+        Task<bool> waiting = node.Begin(_ => watch.MoveNextAsync().AsTask());
+        using SlowStream snapshot = new(LoneStore.Save(node.Store.Engine.Store, isDigest: false));
+
+        node.Run(() => node.Node.Loop.Enqueue(() => node.StateMachine.Restore(snapshot)));
+        Task<int> count = node.BeginTransaction(tx => tx.Scan(Settings).Count());
+        cluster.RunUntil(() => node.Store.Engine.IsLoading);
+        Assert.That(node.Store.Engine.Snapshot.Items, Is.Empty);
+        Task<int> during = node.BeginTransaction(tx => tx.Scan(Settings).Count());
+        cluster.RunFor(200);
+
+        Assert.That((waiting.IsCompleted, cluster.Await(count), cluster.Await(during)), Is.EqualTo((false, 1, 1)));
+        node.Write(tx => tx.Set(Settings, "b", ""));
+        Assert.That((cluster.Await(waiting), watch.Current.Key), Is.EqualTo((true, "b")));
+    }
+
+    [Test]
     public void AWatchThatResumesAfterTheExistingItems_GetsNoEarlierChange()
     {
         using SimulatedNodes<long> cluster = SimulatedStores.Start(1);
@@ -152,4 +175,13 @@ internal sealed class StoreWatchTests
 
     private static Change Next(SimulatedRaftNode<long> node, IAsyncEnumerator<Change> watch) =>
         node.Call(_ => watch.MoveNextAsync().AsTask()) ? watch.Current : throw new EndOfStreamException();
+
+    private sealed class SlowStream(byte[] bytes) : MemoryStream(bytes)
+    {
+        public override int ReadByte()
+        {
+            Platform.Sleep(Position == 0 ? 500 : 0);
+            return base.ReadByte();
+        }
+    }
 }

@@ -131,6 +131,19 @@ internal sealed partial class TransactionTests
         ["a dictionary"] = tx => Seats.ToDictionary(seat => seat, _ => Book(tx)),
         ["a query of queries"] = tx => Seats.Select(_ => Book(tx)),
         ["a method of another object"] = tx => Seats.Select(new Clerk(tx).Book),
+        ["an expression"] = tx => Seats.AsQueryable().Select(seat => tx.TryAdd(Numbers, seat, 1, null)),
+        ["a parallel query"] = tx => Seats.AsParallel().Select(seat => tx.TryAdd(Numbers, seat, 1)),
+        ["an inner lambda"] = tx => Seats.Select(seat => Seats.Count(other => tx.TryAdd(Numbers, seat + other, 1))),
+        ["an async lambda"] = tx => Seats.Select(async seat => await Task.FromResult(tx.TryAdd(Numbers, seat, 1))),
+        ["a local iterator"] = tx =>
+        {
+            return Seats.SelectMany(seat => Add(seat));
+
+            IEnumerable<bool> Add(string seat)
+            {
+                yield return tx.TryAdd(Numbers, seat, 1);
+            }
+        },
         ["an asynchronous query"] = tx => Seats.ToAsyncEnumerable().Select(seat => tx.TryAdd(Numbers, seat, 1)),
     };
 
@@ -151,20 +164,20 @@ internal sealed partial class TransactionTests
     }
 
     [Test]
-    public void AnyOtherLazyQuery_IsReturned_AndRunsOnlyForItsCaller_UnlessItSharesTheTransactionsClosure()
+    public void AnyOtherLazyQuery_RunsOnlyForItsCaller_AlsoIfItSharesTheTransactionsClosure()
     {
         int sent = 0;
-        IEnumerable<int> mails = Node.Transact(tx => Book(tx).ToList().Select(_ => ++sent));
-        Assert.That((sent, mails.Sum()), Is.EqualTo((0, 3)));
-
-        IEnumerable<string> labels = Node.Transact(tx =>
+        (IEnumerable<string> mails, IAsyncEnumerable<int> numbers) = Node.Transact(tx =>
         {
-            int number = tx.Increment(Numbers, "a");
-            Array.ForEach(Seats, seat => tx.Remove(Numbers, seat));
-            return Seats.Select(seat => $"{seat}{number}");
+            List<string> won = [.. Seats.Where(seat => tx.TryAdd(Numbers, seat, 1))];
+            int left = 10 - won.Count;
+            return (won.Select(seat => $"{++sent}{seat}{left}"), won.ToAsyncEnumerable().Select(_ => left));
         });
-        Assert.That(labels, Is.EqualTo(["a2", "b2"]));
-        Assert.That(Node.Query(tx => tx.Scan(Numbers).Count()), Is.Zero);
+
+        Assert.That(sent, Is.Zero);
+        Assert.That(mails.ToList(), Is.EqualTo(["1a8", "2b8"]));
+        Assert.That(numbers.ToBlockingEnumerable(), Is.EqualTo([8, 8]));
+        Assert.That(Node.Query(tx => tx.Scan(Numbers).Count()), Is.EqualTo(2));
     }
 
     [Test]

@@ -24,6 +24,7 @@ internal sealed class ChangeCheck(ImageFormat format)
     private Dictionary<(ObjectShape Holder, string Name), bool>? _unknown; // true if any value is not zero
     private HashSet<(Slot Slot, Shape Shape)>? _otherKinds; // collections that differ from their initializers
     private HashSet<ScalarShape>? _aliased;
+    private Dictionary<ObjectShape, string[]>? _storedNames; // in a row, for each class with unknown fields
     private Dictionary<(string Name, Slot Missing), (byte[] Stored, object? Initial)>? _replaced;
 
     /// <summary>The error for a stored field that this build's class lacks, with advice.</summary>
@@ -39,6 +40,13 @@ internal sealed class ChangeCheck(ImageFormat format)
     public void AddOtherKind(Slot slot, Shape shape) => (_otherKinds ??= []).Add((slot, shape));
 
     public void AddAliased(ScalarShape shape) => (_aliased ??= []).Add(shape);
+
+    /// <summary>Records the names of all fields that an object of a row was stored with.</summary>
+    public void AddStoredNames(ObjectShape holder, IEnumerable<string> names)
+    {
+        if (!(_storedNames ??= []).ContainsKey(holder))
+            _storedNames[holder] = [.. names];
+    }
 
     /// <summary>Records an unknown field with its JSON, and the value that a missing field has got.</summary>
     public void AddReplaced(string name, byte[] stored, Slot missing, object? initial) =>
@@ -77,13 +85,16 @@ internal sealed class ChangeCheck(ImageFormat format)
         foreach (((ObjectShape shape, string name), bool isNotZero) in _unknown!)
         {
             // A note says whether the member held data. Without one, any value but null, 0 and false counts as data.
-            if (ImageNotes.Find(notes, shape.Type, name, MayHaveBeen) ?? isNotZero)
+            if (ImageNotes.Find(notes, shape.Type, name, type => MayHaveBeen(shape, type)) ?? isNotZero)
                 throw Lacks(shape, name);
         }
 
-        // A table may be read through a second type, so the writer's class can be one that this build has too.
-        bool MayHaveBeen(string type) => classesOfRow is null
-            ? !format.Catalog.Names.Classes.Contains(type) : !classesOfRow.Exists(read => read.Type.Name == type);
+        // A table may be read through a second type, so the writer's class can be one that this build has too. If
+        // other objects of the row are of that class, its notes are about those, unless the fields are the same.
+        bool MayHaveBeen(ObjectShape holder, string type) =>
+            classesOfRow is null ? !format.Catalog.Names.Classes.Contains(type)
+            : classesOfRow.Find(read => read.Type.Name == type) is not { } other
+                || other.Slots.Select(slot => slot.StoredName).ToHashSet().SetEquals(_storedNames![holder]);
     }
 
     private void EnsureNoRenameChangesAValue(JsonElement? notes)

@@ -453,8 +453,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             Initialize(shape, target, isStored ?? FlagFirst(slots.Length, slotsInOrder), needComparers ?? []);
         }
 
-        if (unknown is not null && lacksMembers)
-            RecordReplaced(unknown, slots, isStored!, target);
+        if (unknown is not null)
+            RecordUnknown(unknown, shape, isStored!, lacksMembers ? target : null);
 
         if (shape.Collection is not null)
             BuildOrDefer(items ?? throw Mismatch(shape.Collection));
@@ -481,9 +481,13 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
     }
 
-    private void RecordReplaced(List<(string Name, byte[] Json)> unknown, Slot[] slots, bool[] isStored, object target)
+    // The last argument is the object, if it lacks members.
+    private void RecordUnknown(
+        List<(string Name, byte[] Json)> unknown, ObjectShape shape, bool[] isStored, object? target)
     {
-        foreach (Slot missing in slots.Where((_, index) => !isStored[index]))
+        IEnumerable<string> known = shape.Slots.Where((_, index) => isStored[index]).Select(slot => slot.StoredName);
+        Changes.AddStoredNames(shape, known.Concat(unknown.Select(field => field.Name)));
+        foreach (Slot missing in shape.Slots.Where((_, index) => target is not null && !isStored[index]))
         {
             foreach ((string name, byte[] stored) in unknown)
                 Changes.AddReplaced(name, stored, missing, missing.Field.GetValue(target));

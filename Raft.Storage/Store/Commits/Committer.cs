@@ -20,6 +20,7 @@ internal sealed class Committer
     private readonly StoreEngine _engine;
     private readonly CommitSession _session;
     private readonly StoreMeter _meter;
+    private readonly SlowFunctions _slowFunctions = new();
     private int _lossesInRow; // a race only shifts the moment at which turns begin
     private volatile bool _hasPassedBarrier;
 
@@ -58,7 +59,12 @@ internal sealed class Committer
         using CallDrain.Scope inFlight = _node.Drain.EnterTransaction();
         _node.EnsureHasState();
         call.Cancellation.ThrowIfCancellationRequested();
-        call.Run(_engine.Snapshot);
+        if (_slowFunctions.Contains(call.Function))
+            await RunSlowAsync(call).ConfigureAwait(false);
+        else
+            call.Run(_engine.Snapshot);
+
+        _slowFunctions.Update(call.Function, call.IsSlow);
         if (_node.Options.RunsFunctionsTwice)
             call.Run(_engine.Snapshot);
 
@@ -99,8 +105,9 @@ internal sealed class Committer
     /// <summary>Waits for space in the window. Null if the call needs a turn by then.</summary>
     private async Task<Commit?> SendLaterAsync(TransactionCall call)
     {
-        if (!await _session.Window.EnterAsync(call).OnThreadPool().ConfigureAwait(false))
+        if (!await _session.Window.EnterAsync(call).ConfigureAwait(false))
         {
+            await Platform.Yield(); // off the thread that has cancelled the token
             call.Cancellation.ThrowIfCancellationRequested();
             throw Overdue("the transaction could not commit, because this node had too many earlier ones");
         }
@@ -130,20 +137,33 @@ internal sealed class Committer
         return !call.HasWrites;
     }
 
+    private Task RunSlowAsync(TransactionCall call)
+    {
+        bool isInPool = Thread.CurrentThread.IsThreadPoolThread;
+        if (isInPool && !FunctionThreads.TryEnterPool())
+            return RunOutsidePoolAsync(call, state: null);
+
+        call.Run(_engine.Snapshot); // which keeps the function's exception
+        if (isInPool)
+            FunctionThreads.ExitPool();
+
+        return Task.CompletedTask;
+    }
+
     private Task RerunAsync(TransactionCall call, StoreState state)
     {
         _meter.OnRerun();
         if (call.IsSlow)
-            return RerunOutsidePoolAsync(call, state);
+            return RunOutsidePoolAsync(call, state);
 
         call.Run(state);
         return Task.CompletedTask;
     }
 
-    private static Task<bool> RerunOutsidePoolAsync(TransactionCall call, StoreState state) =>
+    private Task<bool> RunOutsidePoolAsync(TransactionCall call, StoreState? state) =>
         FunctionThreads.RunAsync(() =>
         {
-            call.Run(state);
+            call.Run(state ?? _engine.Snapshot);
             return true;
         });
 

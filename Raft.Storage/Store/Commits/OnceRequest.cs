@@ -26,8 +26,7 @@ internal sealed record OnceRequest(string Id, byte[] Hash, byte[]? HashInUtc)
             transaction.Write(StoreItem.RequestTable, KeyOfHashInUtc, HashInUtc, life);
 
         // Storing a lazy query has run it, and the caller could not run it again.
-        bool hasQuery = LazyQueries.MayBeIn(result) && LazyQueries.Find(result, transaction).Any();
-        return hasQuery ? ResultIn<T>(stored, codecs) : result;
+        return LazyQueries.AreIn(result, transaction) ? ResultIn<T>(stored, codecs) : result;
     }
 
     private static ArgumentException OtherRequest(string requestId) => new(

@@ -17,6 +17,9 @@ internal abstract class TransactionCall(RaftNode<long> node, ValueCodecs codecs,
 
     private readonly TimeSpan _began = node.TimeProvider.Elapsed();
 
+    /// <summary>The function as the program has passed it.</summary>
+    public required Delegate Function { get; init; }
+
     public CancellationToken Cancellation => cancellation;
 
     public TimeSpan Elapsed => node.TimeProvider.Elapsed() - _began;

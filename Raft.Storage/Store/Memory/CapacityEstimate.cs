@@ -5,14 +5,14 @@ namespace Raft.Storage.Store;
 /// No fixed factor leads from a store's size to the heap, which the application shares. So the estimate is the present
 /// size plus what is free, and becomes exact as the store approaches it.
 /// <para>
-/// While the store grows, some <i>slack</i> stays free. The history and the log's cache take it once rows are replaced
-/// or removed, and that must not lower the estimate, or removing rows would make no space for others.
+/// While the store grows, some <i>slack</i> stays free. The history, the log's cache and a running snapshot take it
+/// once rows are replaced or removed. That must not lower the estimate, or removing rows would free no space.
 /// </para>
 /// </remarks>
 internal sealed class CapacityEstimate
 {
     private const long MinCollectorBytes = 24 * 1024 * 1024;
-    private const long MaxSlack = 128 * 1024 * 1024;
+    private const long MaxHistoryAndCache = 128 * 1024 * 1024;
 
     // A node reports no capacity above four times the sum of its store's size and this, so most never report any.
     private const long SuddenGrowth = 64 * 1024 * 1024;
@@ -24,7 +24,7 @@ internal sealed class CapacityEstimate
     public long Update(long size, HeapUse heap)
     {
         long forCollector = Math.Min(Math.Max(heap.Limit / 8, MinCollectorBytes), heap.Limit / 3);
-        long slack = Math.Min(heap.Limit / 8, MaxSlack);
+        long slack = Math.Min(heap.Limit / 8, MaxHistoryAndCache) + (heap.Limit / 12);
         long free = heap.Limit - forCollector - heap.Live;
 
         // If the application fills the heap by itself, it would not help to refuse the writes of small stores.

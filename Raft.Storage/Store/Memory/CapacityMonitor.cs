@@ -89,8 +89,11 @@ internal sealed class CapacityMonitor
     {
         long size = _engine.Store.Tables.Bytes;
         CountSize(size);
-        long estimate = MeasureHeap(size) is { } heap ? _estimate.Update(size, heap) : SizeLimit.Unlimited;
-        Volatile.Write(ref _capacity, Math.Min(estimate, _maxBytes));
+        if (!_engine.IsLoading)
+        {
+            long estimate = MeasureHeap(size) is { } heap ? _estimate.Update(size, heap) : SizeLimit.Unlimited;
+            Volatile.Write(ref _capacity, Math.Min(estimate, _maxBytes));
+        }
 
         // A backup may have brought a limit into a cluster that allows a downgrade, which must be able to lift it.
         NodeMember member = _node.Member;

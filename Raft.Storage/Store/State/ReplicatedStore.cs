@@ -158,14 +158,16 @@ internal sealed class ReplicatedStore
         {
             long before = State.FindEvenIfExpired(writes.Table, writes.Key)?.Cost ?? 0;
             long after = writes.Kind == Operation.Remove ? 0 : StoreItem.CostOf(writes.Key, writes.Value.Length);
-            growth = growth.With(before, after, Limit.IsSmall(Tables.Find(writes.Table)));
+            bool isSmall = Limit.IsSmall(Tables.Find(writes.Table));
+            bool expires = after > 0 && writes.Lifetime != 0 && writes.Table != StoreItem.RequestTable;
+            growth = growth.With(before, after, isSmall, isLease: isSmall && expires);
         }
         while (writes.MoveNext());
         return growth;
     }
 
     private static Growth GrowthOf(StoreItem? former, StoreItem change) =>
-        default(Growth).With(former?.Cost ?? 0, change.Value is null ? 0 : change.Cost, isTableSmall: false);
+        default(Growth).With(former?.Cost ?? 0, change.Value is null ? 0 : change.Cost);
 
     /// <summary>Removes as many expired keys as a commit sets expiring ones, so that they cannot pile up.</summary>
     private void RemoveExpiredFor(OperationReader writes, long term)

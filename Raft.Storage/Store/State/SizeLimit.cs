@@ -4,14 +4,16 @@ namespace Raft.Storage.Store;
 /// <param name="Bytes">The change of the store's size.</param>
 /// <param name="Rows">The new rows outside small tables, less the removed rows.</param>
 /// <param name="Writes">The number of the writes.</param>
-internal readonly record struct Growth(long Bytes, int Rows, int Writes)
+/// <param name="MayDrain">Whether one of them removes a row, or sets a lease.</param>
+internal readonly record struct Growth(long Bytes, int Rows, int Writes, bool MayDrain)
 {
     /// <summary>Adds a write, by the cost of its row before and after it, which is 0 if the row is absent.</summary>
-    public Growth With(long before, long after, bool isTableSmall)
+    public Growth With(long before, long after, bool isTableSmall = false, bool isLease = false)
     {
         int added = before == 0 && after > 0 && !isTableSmall ? 1 : 0;
         int removed = before > 0 && after == 0 ? 1 : 0;
-        return new Growth(Bytes + after - before, Rows + added - removed, Writes + 1);
+        bool mayDrain = MayDrain || isLease || removed > 0;
+        return new Growth(Bytes + after - before, Rows + added - removed, Writes + 1, mayDrain);
     }
 }
 
@@ -21,8 +23,9 @@ internal readonly record struct Growth(long Bytes, int Rows, int Writes)
 /// </summary>
 /// <remarks>
 /// To remove a job, a worker may first have to add a lease, or to write its name into the job. So a reserve beyond the
-/// limit takes modest writes that change or move rows, or add them to small tables. The tables that have filled the
-/// store are large, and so cannot use it up.
+/// limit takes modest writes that change or move rows, or add them to small tables. Ordinary load may be of that
+/// kind too. So the second half is kept for entries that remove a row, or set a <i>lease</i>: an expiring row of a
+/// small table.
 /// </remarks>
 /// <param name="Bytes">The size at which the store is full.</param>
 /// <param name="ReserveEnd">The size at which the reserve is used up.</param>
@@ -40,7 +43,7 @@ internal readonly record struct SizeLimit(long Bytes, long ReserveEnd)
     private const int MaxCostPerEntryByte = (StoreItem.Overhead / 17) + 1;
 
     /// <summary>What the history may cost. It keeps replaced values, which the size does not count.</summary>
-    public long HistoryBytes => Math.Max(Bytes / 8, MinHistoryBytes);
+    public long HistoryBytes => Math.Max(Bytes / 16, MinHistoryBytes);
 
     private long Reserve => ReserveFor(Bytes);
 
@@ -73,7 +76,11 @@ internal readonly record struct SizeLimit(long Bytes, long ReserveEnd)
     public bool Admits(Growth growth, long size)
     {
         bool mayUseReserve = growth.Rows <= 0 && growth.Bytes <= MaxReservePerWrite * growth.Writes;
-        return growth.Bytes <= 0 || size + growth.Bytes <= (mayUseReserve ? ReserveEnd : Bytes);
+        long allowed =
+            !mayUseReserve ? Bytes
+            : growth.MayDrain ? ReserveEnd
+            : ReserveEnd - (Reserve / 2);
+        return growth.Bytes <= 0 || size + growth.Bytes <= allowed;
     }
 
     private static long ReserveFor(long bytes) => Math.Max(bytes / 32, MinReserve);

@@ -36,7 +36,10 @@ internal sealed class StoreWatches
             throw BeginAgain($"the data has not reached version {afterVersion}");
 
         using Watch watch = new(this, table, prefix);
-        StoreItem?[] batch = afterVersion is { } version ? watch.Resume(version) : watch.List();
+        IEnumerable<StoreItem?>? batch;
+        while ((batch = afterVersion is { } version ? watch.TryResume(version) : watch.TryList()) is null)
+            await ReadVersionAsync(cancellation).ConfigureAwait(false);
+
         long delivered = afterVersion ?? watch.AttachedAfter;
 
         // Only the next change, or the null after a transaction, shows whether a change is the last one.
@@ -120,35 +123,41 @@ internal sealed class StoreWatches
 
         private StoreEngine Engine => owner._engine;
 
-        /// <summary>Returns the existing items, in the order of their versions.</summary>
-        public StoreItem?[] List()
+        /// <summary>Returns the existing items, in the order of their versions; null during a load.</summary>
+        public IEnumerable<StoreItem?>? TryList()
         {
             StoreState state;
             TableChanges history;
             lock (Engine.Lock)
             {
+                if (Engine.IsLoading)
+                    return null;
+
                 state = Engine.Snapshot;
                 history = Engine.Store.History.ChangesOf(table);
                 Attach(state.Version);
             }
 
             KeyRange range = KeyRange.OfPrefix(table, prefix);
-            StoreItem?[] items = [.. state.Scan(range).OrderBy(item => item.Version), null];
+            List<StoreItem?> items = [.. state.Scan(range).OrderBy(item => item.Version), null];
 
             // The caller learns versions only from changes, so the last one must do for resuming. The versions of a
             // dictionary's items are also those for compare-and-set, and its views have a version of their own.
             if (items is [.., { } last, null] && Engine.Owner is RaftStore && !IsLatestChange(last, range, history))
                 items[^2] = last with { Version = state.Version };
 
-            return items;
+            return Consume(items);
         }
 
-        /// <summary>Returns the changes after a version.</summary>
-        public StoreItem?[] Resume(long version)
+        /// <summary>Returns the changes after a version; null during a load.</summary>
+        public IEnumerable<StoreItem?>? TryResume(long version)
         {
             IEnumerable<StoreItem?> changes;
             lock (Engine.Lock)
             {
+                if (Engine.IsLoading)
+                    return null;
+
                 changes = Engine.Store.History.ChangesAfter(table, version) ?? throw BeginAgain(
                     $"the changes after version {version} are no longer kept, or that version was lost in a restore");
                 Attach(Math.Max(version, Engine.Store.State.Version));
@@ -162,13 +171,13 @@ internal sealed class StoreWatches
                     own.Add(change);
             }
 
-            return [.. own];
+            return Consume(own);
         }
 
         /// <summary>Waits for the next batch.</summary>
         /// <param name="delivered">How far the program has got; null if it has all earlier batches.</param>
         /// <param name="cancellation">Ends the wait.</param>
-        public async ValueTask<StoreItem?[]> NextAsync(long? delivered, CancellationToken cancellation)
+        public async ValueTask<IEnumerable<StoreItem?>> NextAsync(long? delivered, CancellationToken cancellation)
         {
             for (int outages = owner._outages; ;)
             {
@@ -180,13 +189,14 @@ internal sealed class StoreWatches
                 if (owner._node.Completion.IsCompleted)
                     throw ResumeElsewhere("the node has stopped", delivered);
 
-                if (_cursor.Unread is null)
-                    return Resume(Detach());
+                if (_cursor.Unread is null && TryResume(Detach()) is { } missed)
+                    return missed;
 
                 if (owner._outages != outages)
                     throw ResumeElsewhere("the node is cut off from the majority, and may miss changes", delivered);
 
-                await changed.WaitAsync(cancellation).OnThreadPool().ConfigureAwait(false);
+                Task next = _cursor.Unread is null ? Engine.LoadedAsync(cancellation) : changed.WaitAsync(cancellation);
+                await next.OnThreadPool().ConfigureAwait(false);
             }
         }
 
@@ -194,6 +204,16 @@ internal sealed class StoreWatches
         {
             if (_cursor is not null)
                 Detach();
+        }
+
+        /// <summary>Lets go of each change as it is taken, so that a stalled watch keeps only what it owes.</summary>
+        private static IEnumerable<StoreItem?> Consume(List<StoreItem?> changes)
+        {
+            for (int index = 0; index < changes.Count; index++)
+            {
+                yield return changes[index];
+                changes[index] = null;
+            }
         }
 
         /// <summary>Whether the history readily shows that no key of the range has changed after an item.</summary>
