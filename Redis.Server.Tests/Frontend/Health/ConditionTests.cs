@@ -346,7 +346,7 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
             Logs: "Node 3 at .* does not answer"),
         "ChangeStreamStalled" => new("records no changes", () => Cluster[1].Call("SET changes mine"),
             () => Cluster[1].Call("RENAME changes mine"), "--change-stream changes"),
-        "UpgradeDeferred" => new("could run a higher group version", () =>
+        "UpgradeDeferred" => new("holds its group at a version", () =>
         {
             Cluster.VersionLimit--;
             Each([1, 2, 3], node => node.Crash());
