@@ -61,6 +61,12 @@ internal sealed class MigrationCheckTests
         Assert.That(SourceChecks.LackingFeatures(Info("hash_templates:0 blessed_keys:0"), false), Is.Empty);
     }
 
+    [TestCase("maxmemory:0 used_memory:900", false)]
+    [TestCase("maxmemory:500 used_memory:900 mem_not_counted_for_evict:400", false)]
+    [TestCase("maxmemory:500 used_memory:900 mem_not_counted_for_evict:399", true)]
+    public void AReplica_AboveItsMaxMemory_IsNamed(string fields, bool isNamed) =>
+        Assert.That(SourceChecks.FindExcessAsMaster(Info(fields)) is not null, Is.EqualTo(isNamed));
+
     [TestCase(0, "noeviction", 0, false, false)]
     [TestCase(100, "noeviction", 0, false, false)]
     [TestCase(99, "noeviction", 2, true, false)]

@@ -82,6 +82,28 @@ internal static class SourceChecks
     public static string? FindEvictions(RaftInfo leader, long bytes) => leader.Field("maxmemory_policy") == "noeviction"
         ? null : DescribeExcess(leader, bytes, "evict keys after the cut-over");
 
+    /// <summary>Says so if a replica holds more than its maxmemory, which applies only once it is promoted.</summary>
+    public static string? FindExcessAsMaster(RaftInfo replica)
+    {
+        long limit = replica.Number("maxmemory");
+        long bytes = replica.Number("used_memory") - replica.Number("mem_not_counted_for_evict");
+        string consequence = replica.Field("maxmemory_policy") == "noeviction" ? "refuse writes" : "evict keys";
+        return limit <= 0 || bytes <= limit ? null
+            : $"holds {InfoText.HumanBytes(bytes)}, so as a master it would {consequence}. "
+                + $"Raise its maxmemory, which is {InfoText.HumanBytes(limit)}";
+    }
+
+    public static bool EvictsAnyKey(RaftInfo server) => server.Number("maxmemory") > 0
+        && server.Field("maxmemory_policy").StartsWith("allkeys", StringComparison.Ordinal);
+
+    /// <summary>Says so if a replica has skipped its master's commands, such as those that it does not know.</summary>
+    public static string? FindFailedWrites(RaftInfo replica) =>
+        replica.Number("unexpected_error_replies") is > 0 and long count
+            ? $"has failed to run replicated commands ({count}), so it may lack writes. Its log names them as "
+                + "CRITICAL. Restart it without its data files to let it copy the cluster again, or accept the loss "
+                + "with CONFIG RESETSTAT"
+            : null;
+
     /// <summary>Whether the old master's history includes all that the cluster had at its promotion.</summary>
     public static bool HasAllThatWasCopied(RaftInfo source, RaftInfo leader) =>
         HasHistory(source, leader.Field("raft_promoted_replid"), leader.Number("raft_promoted_offset"));

@@ -81,8 +81,27 @@ internal sealed class WayBack(MigrationSite given)
         }
 
         given.Users.ReportWhatSourceLacks();
+        CheckData();
         new KeySample(given, isClusterMaster: true, () => AwaitWrites(given)).Compare();
         given.Report("the old master is ready");
+    }
+
+    /// <summary>The way back ends with a copy that replaces the cluster's data, so nothing may be lacking.</summary>
+    private void CheckData()
+    {
+        AwaitWrites(given);
+        RaftInfo source = Source.Info("all");
+        if (SourceChecks.FindFailedWrites(source) is { } failures)
+            throw new IOException($"{Source} {failures}");
+
+        if (SourceChecks.FindExcessAsMaster(source) is not { } excess)
+            return;
+
+        // If the cluster evicts any key too, the data is a cache.
+        if (SourceChecks.EvictsAnyKey(source) && SourceChecks.EvictsAnyKey(Cluster.Leader.Info("memory")))
+            given.Warn($"{Source} {excess}");
+        else
+            throw new IOException($"{Source} {excess}");
     }
 
     private bool Switch(Survey survey, string master)

@@ -179,6 +179,34 @@ internal sealed class MigrateTests() : FreshCluster(1)
         await AssertMovedAsync(old);
     }
 
+    [TestCase("allkeys-lru", "evict keys")]
+    [TestCase("noeviction", "refuse writes")]
+    public async Task AnOldMaster_WithTooLittleMemory_IsNotPromoted(string policy, string consequence)
+    {
+        using RealRedis old = await StartOldAsync("maxmemory 5mb", $"maxmemory-policy {policy}");
+        await Tool(old).RunAsync(ExitCode.Success);
+        await Node.AskAsync("EVAL", "for i = 1, 8000 do redis.call('SET', i, string.rep('x', 1000)) end", "0");
+        string keys = await Node.AskAsync("DBSIZE");
+
+        Assert.That(await Tool(old).RunAsync(Failed, "--back"), Does.Contain($"as a master it would {consequence}"));
+
+        await old.AskAsync("CONFIG", "SET", "maxmemory", "50mb");
+        await Tool(old).RunAsync(ExitCode.Success, "--back");
+        Assert.That(await old.AskAsync("DBSIZE"), Is.EqualTo(keys));
+    }
+
+    [Test]
+    public async Task AnOldMaster_ThatHasSkippedAWrite_IsNotPromoted()
+    {
+        using RealRedis old = await StartOldAsync("rename-command HINCRBY \"\"");
+        await Tool(old).RunAsync(ExitCode.Success);
+        await Node.AskAsync("HINCRBY", "skipped", "f", "5");
+
+        Assert.That(await Tool(old).RunAsync(Failed, "--back"), Does.Contain("failed to run replicated commands (1)"));
+
+        Assert.That(await Node.AskAsync("HINCRBY", "skipped", "f", "1"), Is.EqualTo(":6"));
+    }
+
     [Test]
     public async Task AnOldMaster_ThatLosesItsDataOnTheWayBack_DoesNotReplaceTheClusters()
     {
