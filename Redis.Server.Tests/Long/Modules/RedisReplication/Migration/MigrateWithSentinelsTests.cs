@@ -200,6 +200,7 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
         await RunWithFaultsAsync("--abort", StepsOfAbort, fault);
 
         await AssertReturnedAsync();
+        Assert.That(await Cluster.Nodes[0].AskAsync("SET", "stray", "1"), Does.StartWith("-READONLY"));
         foreach (RealRedis sentinel in Old.Sentinels)
             Assert.That((await OldDeployment.ListAsync(sentinel, "MASTERS"))[0]["num-slaves"], Is.EqualTo("1"));
 
