@@ -19,7 +19,7 @@ namespace Raft.Storage;
 /// replicated. So it may use the clock, random numbers and exceptions, and may change with each deploy. But it may run
 /// several times, so it must change nothing except through its <see cref="RaftTransaction"/>.
 /// </remarks>
-public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
+public sealed partial class RaftStore : IStateMachine<long>, INodeBound<long>
 {
     private const string IsSynchronous =
         "The function of a transaction cannot be async, because it may run several times. Await before or after it.";
@@ -27,6 +27,7 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     private readonly StoreEngine _engine;
     private readonly ValueCodecs _codecs;
     private readonly Lock _lock = new();
+    private volatile KnownTables _tables;
     private volatile Committer? _committer; // created at the first transaction, so a node without any ignores turns
 
     /// <summary>
@@ -53,6 +54,7 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
         ArgumentNullException.ThrowIfNull(serializer);
         _engine = new StoreEngine(this);
         _codecs = new ValueCodecs(serializer, () => _engine.BoundNode?.Logger ?? NullLogger.Instance);
+        _tables = new KnownTables(_codecs);
     }
 
     /// <summary>
@@ -96,11 +98,13 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
         set => _engine.ApplicationVersion = value;
     }
 
-    string? INodeBound<long>.Warning => _engine.Capacity.Warning;
+    string? INodeBound<long>.Warning => _engine.Capacity.Warning ?? _tables.FindProblem(_engine.Snapshot);
 
     bool IStateMachine<long>.KeepsPayloads => false;
 
     internal StoreEngine Engine => _engine;
+
+    internal Committer Committer => _committer ?? CreateCommitter();
 
     /// <summary>
     /// Runs a transaction. All of its writes take effect together, once, and as if no other transaction ran meanwhile.
@@ -155,7 +159,9 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
 
     /// <summary>Reads all tables as of one moment, with every write that any node has acknowledged.</summary>
     /// <typeparam name="T">The type of the result.</typeparam>
-    /// <param name="function">Runs once, and cannot write. It may take long, since it delays no write.</param>
+    /// <param name="function">
+    /// Cannot write, and may take long, since it delays no write. It runs once, unless it has to wait for an index.
+    /// </param>
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <exception cref="RaftUnavailableException">No majority confirmed the read within
     /// <see cref="RaftNodeOptions.Timeout"/>, or this node has stopped.</exception>
@@ -196,6 +202,48 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
         }
     }
 
+    /// <summary>
+    /// Waits until the indexes of a table cover its existing rows. They are also filled without this call, from their
+    /// first use on, but a query waits for that only within its timeout.
+    /// </summary>
+    /// <typeparam name="T">The type of the table's values.</typeparam>
+    /// <param name="table">The table.</param>
+    /// <param name="cancellationToken">Ends the wait, which has no other limit. The fill goes on.</param>
+    /// <exception cref="InvalidOperationException">A selector has changed, or the node has
+    /// <see cref="RaftNodeOptions.AllowDowngrade"/>.</exception>
+    /// <exception cref="RaftUnavailableException">There was no majority at first, or the node has stopped.</exception>
+    public async Task FillIndexesAsync<T>(RaftTable<T> table, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(table);
+        RaftTransaction.ThrowIfRunning();
+        _ = _codecs.OfTable<T>();
+        await _engine.ReadAsync(cancellationToken).ConfigureAwait(false);
+        await Task.WhenAll(_tables.IndexesOf(table).Select(index => index.FillAsync(cancellationToken)))
+            .ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Frees an index that the program no longer declares. Call it once no node runs a build with that index, which
+    /// would fill it again.
+    /// </summary>
+    /// <typeparam name="T">The type of the table's values.</typeparam>
+    /// <param name="table">The table.</param>
+    /// <param name="indexName">The name of the index. If there is none, nothing happens.</param>
+    /// <param name="cancellationToken">Ends the call.</param>
+    /// <exception cref="ArgumentException">The table still declares the index.</exception>
+    public Task DropIndexAsync<T>(RaftTable<T> table, string indexName, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(table);
+        ArgumentException.ThrowIfNullOrEmpty(indexName);
+        if (Array.Exists(table.Indexes, index => index.Name == indexName))
+        {
+            throw new ArgumentException(
+                $"The table '{table.Name}' still declares the index '{indexName}'.", nameof(indexName));
+        }
+
+        return RunAsync(tx => IndexFiller.Drop(tx, table.Name, indexName), cancellationToken);
+    }
+
     // These three overloads make an async lambda a compile error. One for Func<RaftTransaction, Task> would not do,
     // because the compiler would also choose it for a lambda that always throws.
 
@@ -226,6 +274,7 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     {
         node.Member.UrgentEntries = new UrgentEntries((byte)StoreEntryKind.Claim);
         _engine.Bind(node, MaxBytes ?? SizeLimit.Unlimited);
+        _tables = new KnownTables(_codecs, this);
     }
 
     void INodeBound<long>.Reset()
@@ -279,8 +328,8 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
     private Task<T> CommitAsync<T>(Func<RaftTransaction, T> function, Delegate passed, CancellationToken cancellation)
     {
         EnsureCallable(function);
-        TransactionCall<T> call = new(function, _engine.Node, _codecs, cancellation) { Function = passed };
-        return (_committer ?? CreateCommitter()).RunAsync(call);
+        TransactionCall<T> call = new(function, _engine.Node, _tables, cancellation) { Function = passed };
+        return Committer.RunAsync(call);
     }
 
     private Task<T> CommitOnceAsync<T>(
@@ -301,10 +350,24 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
 
     private async Task<T> ReadCurrentAsync<T>(Func<RaftTransaction, T> function, CancellationToken cancellation)
     {
+        TimeSpan? began = null;
         StoreState state = await _engine.ReadAsync(cancellation).ConfigureAwait(false);
-        if (!FunctionThreads.TryEnterPool())
-            return await ReadOutsidePoolAsync(state, function, cancellation).ConfigureAwait(false);
+        while (true)
+        {
+            (T result, Obstacle? obstacle) = FunctionThreads.TryEnterPool()
+                ? ReadInPool(state, function)
+                : await ReadOutsidePoolAsync(state, function, cancellation).ConfigureAwait(false);
+            if (obstacle is null)
+                return result;
 
+            TimeSpan now = _engine.Node.TimeProvider.Elapsed();
+            await obstacle.WaitAsync(_engine, now - (began ??= now), cancellation).ConfigureAwait(false);
+            state = await _engine.ReadAsync(cancellation).ConfigureAwait(false);
+        }
+    }
+
+    private (T, Obstacle?) ReadInPool<T>(StoreState state, Func<RaftTransaction, T> function)
+    {
         try
         {
             return Read(state, function);
@@ -315,7 +378,7 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
         }
     }
 
-    private Task<T> ReadOutsidePoolAsync<T>(
+    private Task<(T, Obstacle?)> ReadOutsidePoolAsync<T>(
         StoreState state, Func<RaftTransaction, T> function, CancellationToken cancellation) =>
         FunctionThreads.RunAsync(() =>
         {
@@ -323,8 +386,18 @@ public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
             return Read(state, function);
         });
 
-    private T Read<T>(StoreState state, Func<RaftTransaction, T> function) =>
-        new RaftTransaction(state, _codecs, record: null).Run(function);
+    private (T, Obstacle?) Read<T>(StoreState state, Func<RaftTransaction, T> function)
+    {
+        RaftTransaction transaction = new(state, _tables, record: null);
+        try
+        {
+            return (transaction.Run(function), transaction.Obstacle);
+        }
+        catch (Exception) when (transaction.Obstacle is not null)
+        {
+            return (default!, transaction.Obstacle);
+        }
+    }
 
     /// <summary>Finds asynchronous functions that the compiler lets through, as with a ValueTask.</summary>
     private static class ResultType<T>

@@ -13,21 +13,24 @@ namespace Raft.Storage;
 /// A key is any valid Unicode text; another one throws an <see cref="ArgumentException"/>. A value that cannot be
 /// stored, or that this build cannot read, throws a <see cref="SerializationException"/>.
 /// </remarks>
-public sealed class RaftTransaction
+public sealed partial class RaftTransaction
 {
     // Follows the function into tasks that it starts, which could otherwise call the store for it.
     private static readonly AsyncLocal<RaftTransaction?> Running = new();
 
     private readonly StoreState _state;
+    private readonly KnownTables _tables;
     private readonly ValueCodecs _codecs;
     private readonly TransactionRecord? _record; // null if the transaction only reads
     private readonly int _thread = Environment.CurrentManagedThreadId;
+    private long _now; // 0 until the function asks
     private volatile bool _hasEnded;
 
-    internal RaftTransaction(StoreState state, ValueCodecs codecs, TransactionRecord? record)
+    internal RaftTransaction(StoreState state, KnownTables tables, TransactionRecord? record)
     {
         _state = state;
-        _codecs = codecs;
+        _tables = tables;
+        _codecs = tables.Codecs;
         _record = record;
     }
 
@@ -46,6 +49,27 @@ public sealed class RaftTransaction
                 "Only a function of ReadAsync has a version, because any other takes effect at a later one.");
         }
     }
+
+    /// <summary>
+    /// The cluster's time, by which keys expire, as this node estimates it. It stays the same within one run of the
+    /// function, and is never earlier than a commit that the function sees.
+    /// </summary>
+    public DateTimeOffset Now
+    {
+        get
+        {
+            EnsureOpen();
+            return DateTimeOffset.FromUnixTimeMilliseconds(NowMilliseconds);
+        }
+    }
+
+    internal StoreState State => _state;
+
+    /// <summary>What the function has to wait for. Its outcome does not count then, whatever it has caught.</summary>
+    internal Obstacle? Obstacle { get; private set; }
+
+    private long NowMilliseconds => _now != 0
+        ? _now : _now = Math.Max(_state.Time, _tables.Node?.Member.Replica.ClusterClock.Estimate ?? 0);
 
     /// <summary>Gets a value.</summary>
     /// <typeparam name="T">The type of the table's values.</typeparam>
@@ -69,6 +93,58 @@ public sealed class RaftTransaction
     /// <inheritdoc cref="TryGet" path="/typeparam|/param[@name!='value']"/>
     public bool ContainsKey<T>(RaftTable<T> table, string key) => Read(NameOf(table), key) is not null;
 
+    /// <summary>
+    /// Returns the version of a key's latest change, or 0 if the key does not exist. A later change has a higher one,
+    /// also after a restore, so it can serve as an ETag.
+    /// </summary>
+    /// <exception cref="InvalidOperationException">
+    /// The function has set the key, whose version is not known yet.
+    /// </exception>
+    /// <inheritdoc cref="TryGet" path="/typeparam|/param[@name!='value']"/>
+    public long GetVersion<T>(RaftTable<T> table, string key)
+    {
+        EnsureValid(key);
+        return _record?.FindWrite(NameOf(table), key) switch
+        {
+            null => ReadCommitted(NameOf(table), key)?.Version ?? 0,
+            { Value: null } => 0,
+            _ => throw new InvalidOperationException(
+                $"The key '{key}' gets its version only at the commit. Ask for the version before you write the key."),
+        };
+    }
+
+    /// <summary>Returns when a key expires; null if it never does, or does not exist.</summary>
+    /// <inheritdoc cref="TryGet" path="/typeparam|/param[@name!='value']"/>
+    public DateTimeOffset? GetExpiry<T>(RaftTable<T> table, string key)
+    {
+        EnsureValid(key);
+        long expiresAt = _record?.FindWrite(NameOf(table), key)?.ExpiresAt switch
+        {
+            null or OperationReader.SameExpiry => ReadCommitted(NameOf(table), key)?.ExpiresAt ?? 0,
+            0 => 0,
+            long lifetime => NowMilliseconds + lifetime,
+        };
+        long latest = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
+        return expiresAt == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds(Math.Min(expiresAt, latest));
+    }
+
+    /// <summary>Returns the number of a table's rows, without reading them.</summary>
+    /// <inheritdoc cref="TryGet" path="/typeparam|/param[@name='table']"/>
+    public long Count<T>(RaftTable<T> table) => _record?.Count(NameOf(table)) ?? _state.Count(NameOf(table));
+
+    /// <summary>Lists the tables that have rows or indexes, in the order of their names.</summary>
+    /// <exception cref="InvalidOperationException">The function is not one of <see cref="RaftStore.ReadAsync{T}(
+    /// Func{RaftTransaction, T}, CancellationToken)"/>.</exception>
+    public IReadOnlyList<RaftTableInfo> GetTables()
+    {
+        EnsureOpen();
+        if (_record is not null)
+            throw new InvalidOperationException("Only a function of ReadAsync can list the tables.");
+
+        return [.. _state.Tables.Where(table => !table.Name.Contains('\0'))
+            .OrderBy(table => table.Name, StringComparer.Ordinal).Select(table => _tables.Describe(table, _state))];
+    }
+
     /// <summary>Adds or replaces a value.</summary>
     /// <typeparam name="T">The type of the table's values.</typeparam>
     /// <param name="table">The table.</param>
@@ -78,8 +154,39 @@ public sealed class RaftTransaction
     /// The key is removed this long after the commit. Null keeps it for ever, even if it was to expire before.
     /// </param>
     /// <exception cref="ArgumentException">The writes exceed <see cref="Core.RaftOptions.MaxEntryBytes"/>.</exception>
-    public void Set<T>(RaftTable<T> table, string key, T value, TimeSpan? expiresAfter = null) =>
-        Write(NameOf(table), key, _codecs.OfTable<T>().Encode(value), expiresAfter);
+    /// <exception cref="RaftDuplicateException">Another row has the value's key in a unique index.</exception>
+    public void Set<T>(RaftTable<T> table, string key, T value, TimeSpan? expiresAfter = null)
+    {
+        _ = NameOf(table);
+        Write(table, key, value, _codecs.OfTable<T>().Encode(value), LifetimeOf(expiresAfter));
+    }
+
+    /// <summary>Replaces the value of an existing key, and keeps its expiry.</summary>
+    /// <returns>Whether the key exists. If not, nothing is written.</returns>
+    /// <inheritdoc cref="Set" path="/typeparam|/param[@name!='expiresAfter']|/exception"/>
+    public bool Replace<T>(RaftTable<T> table, string key, T value)
+    {
+        if (RemainingLifetime(NameOf(table), key) is not { } lifetime)
+            return false;
+
+        Write(table, key, value, _codecs.OfTable<T>().Encode(value), lifetime);
+        return true;
+    }
+
+    /// <summary>Gives a key a new expiry, without sending its value again. For a watch, that is a change.</summary>
+    /// <returns>Whether the key exists.</returns>
+    /// <inheritdoc cref="Set" path="/typeparam|/param[@name!='value']"/>
+    public bool Touch<T>(RaftTable<T> table, string key, TimeSpan? expiresAfter)
+    {
+        TransactionRecord record = RecordForWrite();
+        long lifetime = LifetimeOf(expiresAfter);
+        if (ReadItem(NameOf(table), key) is not { } row)
+            return false;
+
+        record.Touch(row, lifetime);
+        OnWritten(table.Name, key);
+        return true;
+    }
 
     /// <summary>Adds a value, unless the key exists.</summary>
     /// <returns>Whether it was added.</returns>
@@ -166,20 +273,75 @@ public sealed class RaftTransaction
         }
     }
 
-    internal byte[]? Read(string table, string key)
+    internal byte[]? Read(string table, string key) => ReadItem(table, key)?.Value;
+
+    /// <summary>A row, or the function's own write of it. Its version and its expiry may be wrong.</summary>
+    internal StoreItem? ReadItem(string table, string key)
     {
+        EnsureOpen();
         EnsureValid(key);
-        return (_record is null ? _state.Find(table, key) : _record.Read(table, key))?.Value;
+        return (_record is null ? _state.Find(table, key) : _record.Read(table, key)) is { Value: not null } item
+            ? item : null;
     }
 
+    /// <summary>A row as it was before the function's writes, with its true version and expiry.</summary>
+    internal StoreItem? ReadCommitted(string table, string key)
+    {
+        EnsureOpen();
+        EnsureValid(key);
+        StoreItem? row = _record is null ? _state.Find(table, key) : _record.ReadStored(table, key);
+        return row?.Version == 0 ? throw Meet(Obstacle.Commit) : row;
+    }
+
+    /// <summary>The rows of a range, as <see cref="ReadItem"/> returns them.</summary>
+    internal IEnumerable<StoreItem> ScanItems(KeyRange range, bool descending)
+    {
+        EnsureOpen();
+        return _record?.Scan(range, descending) ?? _state.Scan(range, descending);
+    }
+
+    /// <summary>Writes without keys for indexes, so that a value makes its row dirty in those of its table.</summary>
     internal void Write(string table, string key, byte[]? value, TimeSpan? expiresAfter)
     {
         EnsureValid(key);
-        if (expiresAfter <= TimeSpan.Zero)
-            throw new ArgumentOutOfRangeException(nameof(expiresAfter), expiresAfter, "The time must be positive.");
-
-        RecordForWrite().Write(table, key, value, lifetime: (long)Math.Ceiling(expiresAfter?.TotalMilliseconds ?? 0));
+        RecordForWrite().Write(table, key, value, LifetimeOf(expiresAfter));
+        OnWritten(table, key);
     }
+
+    /// <summary>
+    /// Stores bytes, and keeps the expiry if the key exists. If this node has used the table, its type must be able to
+    /// read them, and its indexes get their keys.
+    /// </summary>
+    internal void ReplaceRaw(string table, string key, byte[] value)
+    {
+        if (_tables.Find(table) is { } known)
+        {
+            known.Replace(this, key, value);
+            return;
+        }
+
+        RecordForWrite().Write(table, key, value, RemainingLifetime(table, key) ?? 0);
+    }
+
+    internal void ReplaceEncoded<T>(RaftTable<T> table, string key, byte[] bytes)
+    {
+        T value = ValueCodecs.Decode(_codecs.OfTable<T>(), table.Name, key, bytes);
+        Write(table, key, value, bytes, RemainingLifetime(table.Name, key) ?? 0);
+    }
+
+    /// <summary>Notes an obstacle, and returns the exception that ends the function.</summary>
+    internal InvalidOperationException Meet(Obstacle obstacle)
+    {
+        Obstacle ??= obstacle;
+        return new InvalidOperationException("The function has to wait, and will run again. Nothing was written.");
+    }
+
+    internal TransactionRecord RecordForWrite() =>
+        _record ?? throw new InvalidOperationException("A function of ReadAsync cannot write. Use RunAsync.");
+
+    private static long LifetimeOf(TimeSpan? expiresAfter) => expiresAfter <= TimeSpan.Zero
+        ? throw new ArgumentOutOfRangeException(nameof(expiresAfter), expiresAfter, "The time must be positive.")
+        : (long)Math.Ceiling(expiresAfter?.TotalMilliseconds ?? 0);
 
     private static void EnsureValid(string key)
     {
@@ -187,10 +349,36 @@ public sealed class RaftTransaction
         _ = StrictUtf8.Encoding.GetByteCount(key);
     }
 
+    private void Write<T>(RaftTable<T> table, string key, T value, byte[] bytes, long lifetime)
+    {
+        EnsureValid(key);
+        TransactionRecord record = RecordForWrite();
+        LocalIndex[] indexes = _tables.IndexesOf(table);
+        IndexKey[]? keys = indexes is [] ? null : KeysOf(table, indexes, key, value, bytes);
+        record.Write(table.Name, key, bytes, lifetime, keys);
+        OnWritten(table.Name, key);
+    }
+
+    /// <summary>The lifetime with which a write keeps a key's expiry; null if the key does not exist.</summary>
+    private long? RemainingLifetime(string table, string key)
+    {
+        TransactionRecord record = RecordForWrite();
+        if (ReadItem(table, key) is null)
+            return null;
+
+        if (record.FindWrite(table, key) is { } own)
+            return own.ExpiresAt;
+
+        if (record.HasAllOperations)
+            return OperationReader.SameExpiry;
+
+        long expiresAt = ReadCommitted(table, key)!.ExpiresAt;
+        return expiresAt == 0 ? 0 : Math.Max(1, expiresAt - NowMilliseconds);
+    }
+
     private IEnumerable<RaftItem<T>> Enumerate<T>(KeyRange range, bool descending, ValueCodec<T> codec)
     {
-        EnsureOpen();
-        foreach (StoreItem item in _record?.Scan(range, descending) ?? _state.Scan(range, descending))
+        foreach (StoreItem item in ScanItems(range, descending))
         {
             yield return new RaftItem<T>(item.Key, ValueCodecs.Decode(codec, item.Table, item.Key, item.Value!));
             EnsureOpen();
@@ -201,11 +389,9 @@ public sealed class RaftTransaction
     {
         ArgumentNullException.ThrowIfNull(table);
         EnsureOpen();
+        _tables.Note(table);
         return table.Name;
     }
-
-    private TransactionRecord RecordForWrite() =>
-        _record ?? throw new InvalidOperationException("A function of ReadAsync cannot write. Use RunAsync.");
 
     private void EnsureOpen()
     {

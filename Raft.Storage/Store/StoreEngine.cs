@@ -45,6 +45,9 @@ internal sealed class StoreEngine(object owner)
 
     public WatchFeeds Feeds { get; } = new();
 
+    /// <summary>Notified when there may be work for an index, or an end to a wait for one.</summary>
+    public ChangeSignal IndexesChanged { get; } = new();
+
     /// <summary>This node's state, which may be stale. It never changes.</summary>
     public StoreState Snapshot
     {
@@ -82,6 +85,7 @@ internal sealed class StoreEngine(object owner)
         _isExpiryLoopStarted = false;
         _binding = new Binding(node, new StoreWatches(node, this), new CapacityMonitor(node, this, maxBytes));
         StoreMeter.ObserveSizes(node.Meter, this);
+        _ = node.Completion.ContinueWith(_ => IndexesChanged.Notify(), Platform.Pool);
     }
 
     public void Reset()
@@ -96,6 +100,7 @@ internal sealed class StoreEngine(object owner)
         ReplicatedStore store = _store;
         long version = store.State.Version;
         long? firstExpiry = store.State.FirstExpiry;
+        long indexChanges = store.State.IndexChanges;
         long result;
         lock (Lock)
         {
@@ -110,6 +115,9 @@ internal sealed class StoreEngine(object owner)
 
         if (store.State.FirstExpiry < (firstExpiry ?? long.MaxValue))
             OnEarlierExpiry();
+
+        if (store.State.IndexChanges != indexChanges)
+            IndexesChanged.Notify();
 
         return result;
     }
@@ -130,6 +138,7 @@ internal sealed class StoreEngine(object owner)
         Replace(new ReplicatedStore(), version, isLoading: true);
         ReplicatedStore store = StoreSnapshot.Read(snapshot);
         Replace(store, version, isLoading: false);
+        IndexesChanged.Notify();
         if (store.State.FirstExpiry is not null)
             OnEarlierExpiry();
     }

@@ -81,5 +81,40 @@ internal sealed record StoreModel(
 
         public IEnumerable<(string Key, long Value)> Scan(string table, string prefix, bool descending) =>
             State.Scan(table, prefix, descending);
+
+        public long Count(string table) => State.Scan(table, "").Count();
+
+        public bool Touch(string table, string key, int lifetime)
+        {
+            if (Get(table, key) is not { } value)
+                return false;
+
+            Set(table, key, value, lifetime);
+            return true;
+        }
+
+        public bool TrySetPerson(string key, long value, int? lifetime, bool isBadgeUnique)
+        {
+            const string people = PeopleBuild.TableName;
+            Func<long, string?> badgeOf = PeopleIndex.Badge.KeyOf;
+            string[] holders = [.. State.Scan(people, "")
+                .Where(row => badgeOf(row.Value) is { } badge && badge == badgeOf(value)).Select(row => row.Key)];
+            bool addsDuplicate = isBadgeUnique && holders is not [] && !holders.Contains(key);
+            if (addsDuplicate || (lifetime is null && Get(people, key) is null))
+                return false;
+
+            ImmutableDictionary<string, long> expiries = State.Expiries;
+            Set(people, key, value, lifetime ?? 0);
+            State = lifetime is null ? State with { Expiries = expiries } : State;
+            return true;
+        }
+
+        public IEnumerable<(string Key, long Value)> Query(PeopleIndex index, string from, bool descending)
+        {
+            IEnumerable<(string Key, long Value)> rows = State.Scan(PeopleBuild.TableName, "")
+                .Where(row => string.CompareOrdinal(index.KeyOf(row.Value), from) >= 0)
+                .OrderBy(row => index.KeyOf(row.Value), StringComparer.Ordinal);
+            return descending ? rows.Reverse() : rows;
+        }
     }
 }

@@ -10,6 +10,16 @@ internal interface ITables
     bool Remove(string table, string key);
 
     IEnumerable<(string Key, long Value)> Scan(string table, string prefix, bool descending = false);
+
+    long Count(string table);
+
+    bool Touch(string table, string key, int lifetime);
+
+    /// <summary>False for a duplicate badge. Without a lifetime, it replaces only a person who exists.</summary>
+    bool TrySetPerson(string key, long value, int? lifetime, bool isBadgeUnique);
+
+    /// <summary>The people from a key of an index on.</summary>
+    IEnumerable<(string Key, long Value)> Query(PeopleIndex index, string from, bool descending);
 }
 
 /// <summary>A generated transaction. Its function returns a text, or throws a <see cref="FormatException"/>.</summary>
@@ -35,7 +45,7 @@ internal static class StorePrograms
     public const int MaxLifetime = 400;
 
     public static readonly string[] Tables =
-        ["accounts", "counters", "tallies", "seats", "queue", "flags", "leases", "ballast"];
+        ["accounts", "counters", "tallies", "seats", "queue", "flags", "leases", "ballast", PeopleBuild.TableName];
 
     public static StoreProgram Increment { get; } = IncrementIn("counters");
 

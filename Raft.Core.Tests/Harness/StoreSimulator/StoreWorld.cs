@@ -12,6 +12,9 @@ namespace Raft.Core.Tests.Harness;
 /// </summary>
 internal sealed class StoreWorld : IDisposable
 {
+    /// <summary>From this seed on, every other one also has indexes, and builds that declare different ones.</summary>
+    public const int FirstSeedWithIndexes = 10_000;
+
     private const int FaultyMilliseconds = 6000;
     private const long SmallStoreBytes = 24 * 1024;
 
@@ -25,6 +28,8 @@ internal sealed class StoreWorld : IDisposable
     private readonly Dictionary<RaftStore, int> _waiting = [];
     private readonly HashSet<RaftStore> _stopping = [];
     private readonly List<WatchedCopy> _copies = [];
+    private readonly Dictionary<RaftStore, PeopleBuild> _builds = [];
+    private readonly bool _hasIndexes;
     private readonly long? _maxBytes;
     private readonly int _callInterval;
     private readonly int _faultInterval;
@@ -36,6 +41,7 @@ internal sealed class StoreWorld : IDisposable
     private StoreWorld(int seed, TextWriter? trace)
     {
         Random random = new(seed * 31);
+        _hasIndexes = seed >= FirstSeedWithIndexes && seed % 2 == 0;
         int snapshotInterval = Pick(3000, 20_000, 1_000_000);
         _callInterval = Pick(4, 12, 40);
         _faultInterval = Pick(250, 600, 1500);
@@ -49,7 +55,9 @@ internal sealed class StoreWorld : IDisposable
             Trace = trace is null ? null : trace.WriteLine,
         };
         int nodes = Pick(3, 3, 3, 5, 1);
-        bool allowsDowngrade = Pick(false, false, false, true);
+
+        // Under protocol 10, Replace keeps an expiry only to within a round trip, which the model does not allow.
+        bool allowsDowngrade = Pick(false, false, false, true) && !_hasIndexes;
         _maxBytes = allowsDowngrade ? null : Pick<long?>(null, SmallStoreBytes);
         _cluster = SimulatedNodes.Start(nodes, _ => new RaftStore { MaxBytes = _maxBytes }, Configure, settings);
         foreach (SimulatedRaftNode<long> node in _cluster.Nodes)
@@ -112,7 +120,7 @@ internal sealed class StoreWorld : IDisposable
         for (int round = 0; round < 20; round++)
         {
             foreach (SimulatedRaftNode<long> node in _cluster.Nodes)
-                Call(node, round % 2 == 0 ? StorePrograms.DrawHot(Random) : StorePrograms.Draw(Random, _calls.Count));
+                Call(node, round % 2 == 0 ? StorePrograms.DrawHot(Random) : Draw(node));
         }
 
         _cluster.RunUntil(() => _cluster.Nodes.All(node => Waiting(node) == 0));
@@ -140,8 +148,9 @@ internal sealed class StoreWorld : IDisposable
         StoreModel model = states[^1];
         foreach (SimulatedRaftNode<long> node in _cluster.Nodes)
         {
+            PeopleBuild plain = new();
             Dictionary<string, long> items = node.Query(tx => StorePrograms.Tables
-                .SelectMany(table => new Tables(tx).Scan(table, "", false), (table, item) => (table, item))
+                .SelectMany(table => new Tables(tx, plain).Scan(table, "", false), (table, item) => (table, item))
                 .ToDictionary(row => $"{row.table}:{row.item.Key}", row => row.item.Value));
             bool isEqual = items.Count == model.Items.Count && !items.Except(model.Items).Any();
             Rule.Holds(isEqual, $"the items of n{node.Id} differ from the model's");
@@ -165,10 +174,31 @@ internal sealed class StoreWorld : IDisposable
         {
             _copies.FindAll(copy => copy.Node == node).ForEach(copy => copy.KeepWatching());
             bool isHot = Random.Next(100) < _hotPercent;
-            Call(node, isHot ? StorePrograms.DrawHot(Random) : StorePrograms.Draw(Random, _calls.Count));
+            Call(node, isHot ? StorePrograms.DrawHot(Random) : Draw(node));
+            if (_hasIndexes && Random.Next(300) == 0)
+                DropIndex(node);
         }
 
         After(Random.Next(1, 2 * _callInterval), () => KeepCalling(node));
+    }
+
+    private StoreProgram Draw(SimulatedRaftNode<long> node) => _hasIndexes && Random.Next(4) > 0
+        ? RecordPrograms.Draw(Random, BuildOf(node.Store)) : StorePrograms.Draw(Random, _calls.Count);
+
+    /// <summary>Each start of a node may be a deploy or a rollback.</summary>
+    private PeopleBuild BuildOf(RaftStore store) =>
+        _builds.GetValueOrDefault(store) ?? (_builds[store] = _hasIndexes ? PeopleBuild.Draw(Random) : new());
+
+    /// <summary>The builds that declare the index then fill it again. The call's outcome does not matter.</summary>
+    private void DropIndex(SimulatedRaftNode<long> node)
+    {
+        string name = Random.Next(2) == 0 ? PeopleIndex.Badge.Name : PeopleIndex.Team.Name;
+        _ = node.Launch(async store =>
+        {
+            await store.DropIndexAsync(new PeopleBuild().Table, name)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            return true;
+        });
     }
 
     private void Call(SimulatedRaftNode<long> node, StoreProgram program)
@@ -199,7 +229,7 @@ internal sealed class StoreWorld : IDisposable
         }
 
         // The reserve of a small store has 64 KiB.
-        if (process.IsAlive && store.Engine.Store.Tables.Bytes > _maxBytes + (64 * 1024))
+        if (process.IsAlive && store.Engine.Store.State.Bytes > _maxBytes + (64 * 1024))
             _failure ??= new SafetyViolationException($"the store has exceeded its limit by {call}");
 
         if (call.Outcome is not null)
@@ -238,9 +268,10 @@ internal sealed class StoreWorld : IDisposable
         }
     }
 
-    private static Task<string> Start(RaftStore store, StoreCall call, CancellationToken cancellation)
+    private Task<string> Start(RaftStore store, StoreCall call, CancellationToken cancellation)
     {
         StoreProgram program = call.Program;
+        PeopleBuild build = BuildOf(store);
         if (program.IsRead)
             return store.ReadAsync(Run, cancellation);
 
@@ -249,7 +280,7 @@ internal sealed class StoreWorld : IDisposable
 
         string Run(RaftTransaction transaction)
         {
-            Tables tables = new(transaction);
+            Tables tables = new(transaction, build);
             string result = program.Function(tables);
             if (tables.HasWritten || program.RequestId is not null)
                 transaction.Set(Marks, "", call.Number, MarkLifetime);
@@ -330,7 +361,7 @@ internal sealed class StoreWorld : IDisposable
         });
     }
 
-    private sealed class Tables(RaftTransaction transaction) : ITables
+    private sealed class Tables(RaftTransaction transaction, PeopleBuild build) : ITables
     {
         public bool HasWritten { get; private set; }
 
@@ -339,8 +370,7 @@ internal sealed class StoreWorld : IDisposable
 
         public void Set(string table, string key, long value, int lifetime)
         {
-            TimeSpan? expiresAfter = lifetime == 0 ? null : TimeSpan.FromMilliseconds(lifetime);
-            transaction.Set(new RaftTable<long>(table), key, value, expiresAfter);
+            transaction.Set(new RaftTable<long>(table), key, value, ToTime(lifetime));
             HasWritten = true;
         }
 
@@ -353,5 +383,37 @@ internal sealed class StoreWorld : IDisposable
 
         public IEnumerable<(string Key, long Value)> Scan(string table, string prefix, bool descending) => transaction
             .Scan(new RaftTable<long>(table), prefix, descending: descending).Select(item => (item.Key, item.Value));
+
+        public long Count(string table) => transaction.Count(new RaftTable<long>(table));
+
+        public bool Touch(string table, string key, int lifetime)
+        {
+            bool exists = transaction.Touch(new RaftTable<long>(table), key, ToTime(lifetime));
+            HasWritten |= exists;
+            return exists;
+        }
+
+        public bool TrySetPerson(string key, long value, int? lifetime, bool isBadgeUnique)
+        {
+            try
+            {
+                if (lifetime is { } milliseconds)
+                    transaction.Set(build.Table, key, value, ToTime(milliseconds));
+                else if (!transaction.Replace(build.Table, key, value))
+                    return false;
+
+                return HasWritten = true;
+            }
+            catch (RaftDuplicateException)
+            {
+                return false;
+            }
+        }
+
+        public IEnumerable<(string Key, long Value)> Query(PeopleIndex index, string from, bool descending) =>
+            transaction.Scan(build.Indexes[index], from: from, descending: descending)
+                .Select(item => (item.Key, item.Value));
+
+        private static TimeSpan? ToTime(int lifetime) => lifetime == 0 ? null : TimeSpan.FromMilliseconds(lifetime);
     }
 }

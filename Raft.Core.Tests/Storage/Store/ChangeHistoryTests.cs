@@ -69,7 +69,7 @@ internal sealed class ChangeHistoryTests
         TableChanges[] tables = lone.Store.History.ChangesOfAllTables();
         long cost = tables.Sum(table => table.Changes.All().Sum(change => change.Cost));
         Assert.That(cost, Is.LessThan(ChangeHistory.MaxBytes + ChangeHistory.MaxOlderCost + Megabyte));
-        Assert.That(lone.Store.Tables.All.Select(table => table.Name), Is.EqualTo(["settings"]));
+        Assert.That(lone.Store.State.Tables.Select(table => table.Name), Is.EqualTo(["settings"]));
         Assert.That(lone.ChangesAfter("settings", 1), Is.Empty);
     }
 
@@ -115,7 +115,7 @@ internal sealed class ChangeHistoryTests
         _ = isWritten ? lone.Commit(("holders", "bob", 1, 0)) : lone.Apply((byte)StoreEntryKind.ExpireByTable);
 
         Assert.That(lone.ChangesAfter("holders", 0), Is.EqualTo(isWritten ? "+ann; -ann; +bob;" : "+ann; -ann;"));
-        Assert.That(lone.Store.Tables.Find("cache")!.Rows, Is.GreaterThan(ReplicatedStore.MaxExpiredPerEntry));
+        Assert.That(lone.Store.State.FindTable("cache")!.Rows, Is.GreaterThan(ReplicatedStore.MaxExpiredPerEntry));
     }
 
     [Test]
@@ -134,7 +134,7 @@ internal sealed class ChangeHistoryTests
         }
 
         Assert.That(lone.Store.State.Items.Count(), Is.EqualTo(500));
-        Assert.That(lone.Store.Tables.Bytes, Is.EqualTo(lone.Store.State.Items.Sum(item => item.Cost)));
+        Assert.That(lone.Store.State.Bytes, Is.EqualTo(lone.Store.State.Items.Sum(item => item.Cost)));
         Assert.That(LoneStore.Save(reloaded.Store, isDigest: false).SequenceEqual(LoneStore.Save(lone.Store, false)));
     }
 

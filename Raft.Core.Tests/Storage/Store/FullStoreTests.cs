@@ -21,7 +21,7 @@ internal sealed class FullStoreTests
     {
         using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new RaftStore { MaxBytes = 200_000 });
         int rows = Fill(cluster[2]);
-        Assert.That(cluster[2].Store.Engine.Store.Tables.Bytes, Is.InRange(197_000, 200_000));
+        Assert.That(cluster[2].Store.Engine.Store.State.Bytes, Is.InRange(197_000, 200_000));
         cluster[2].Call(node => node.TakeSnapshotAsync());
         cluster[1].Crash();
         cluster[2].Restart();
@@ -82,7 +82,7 @@ internal sealed class FullStoreTests
         foreach (SimulatedRaftNode<long> node in cluster.Nodes)
         {
             long application = (node.Id == 1 ? 48 : 42) * Megabyte;
-            node.Heap = () => (96 * Megabyte, application + node.Store.Engine.Store.Tables.Bytes);
+            node.Heap = () => (96 * Megabyte, application + node.Store.Engine.Store.State.Bytes);
         }
 
         cluster.RunFor(500);

@@ -49,7 +49,7 @@ internal sealed class LocalTimeTests
     {
         Book("Europe/Berlin", Noon);
         _cluster[1].Write(tx => tx.Write(StoreItem.RequestTable, "\0id", value: null, expiresAfter: null));
-        Assert.That(_cluster[1].Store.Engine.Store.Tables.Find(StoreItem.RequestTable)!.Rows, Is.EqualTo(1));
+        Assert.That(_cluster[1].Store.Engine.Store.State.FindTable(StoreItem.RequestTable)!.Rows, Is.EqualTo(1));
 
         Assert.That(Book("Europe/Berlin", Noon), Is.EqualTo(1));
     }

@@ -8,6 +8,14 @@ internal sealed class StoreSimulationTests
     private static IEnumerable<int> Seeds => Enumerable.Range(0, TestScale.Of(24))
         .Concat(Enumerable.Range(SuiteSeeds.Count, 100).Where(SuiteSeeds.RepeatsFaults).Take(6));
 
+    private static IEnumerable<int> SeedsWithIndexes =>
+        Enumerable.Range(0, TestScale.Of(16)).Select(seed => StoreWorld.FirstSeedWithIndexes + (2 * seed));
+
+    [TestCaseSource(nameof(SeedsWithIndexes))]
+    [LongInGate(DefaultCases = 2)]
+    public void QueriesOfDifferentBuilds_EqualFullScans_UnderFaults(int seed) =>
+        Assert.That(StoreWorld.Play(seed), Is.Null, $"to see the run: Raft.Core.Tests.dll store {seed}");
+
     [TestCaseSource(nameof(Seeds))]
     [LongInGate(DefaultCases = 3)]
     public void TransactionsUnderFaults_AreStrictlySerializable_AndFinish(int seed) =>

@@ -7,10 +7,10 @@ using System.Text.Unicode;
 namespace Raft.Storage.Serialization;
 
 /// <summary>
-/// A fast path for reading commands, which every node does for every entry. It handles flat objects, whose fields are
-/// all scalars or byte arrays. The image is compared with the text that this build would write around the values. The
-/// fast path never refuses an image: on any difference it leaves the image to the <see cref="ImageReader"/>.
-/// Thread-safe.
+/// A fast path for reading commands, which every node does for every entry. It handles scalars, byte arrays, and
+/// flat objects, whose fields are all of those kinds. The image is compared with the text that this build would write
+/// around the values. The fast path never refuses an image: on any difference it leaves the image to the
+/// <see cref="ImageReader"/>. Thread-safe.
 /// </summary>
 /// <remarks>
 /// That text is a template, which Learn creates for each type. For <c>[{"$type":"Add","Key":"a","By":2}]</c>, it has
@@ -31,11 +31,14 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
 
     private static ReadOnlySpan<byte> TypedStart => "[{\"$type\":\""u8;
 
-    /// <summary>Null unless the image is flat, and Learn has seen an image of the same type.</summary>
+    /// <summary>Null unless the image is one value, or is flat and Learn has seen an image of the same type.</summary>
     public object? TryRead(ReadOnlySpan<byte> image)
     {
         try
         {
+            if (IsOneToken(root) && image is [(byte)'[', not (byte)'{', .., (byte)']'])
+                return TokenLength(image[1..], ",]"u8) == image.Length - 2 ? TryReadToken(root, image[1..^1]) : null;
+
             return Find(HeadOf(image)) is { Shape: { } shape } template
                 ? TryRead(image[template.Head.Length..], shape, template.Labels) : null;
         }
@@ -65,9 +68,14 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
     // the image reader, which checks that they have kept their values.
     private static bool IsFlat(ObjectShape shape) =>
         shape is { Collection: null, NeedsConstructor: false, Callbacks: null }
-        && Array.TrueForAll(shape.Slots, slot => slot.Shape is ScalarShape { Aliases: [] } || IsBytes(slot));
+        && Array.TrueForAll(shape.Slots, IsOneToken);
 
-    private static bool IsBytes(Slot slot) => slot.Shape is ArrayShape && slot.Type == typeof(byte[]);
+    private static bool IsOneToken(Place place) =>
+        place.Shape is ScalarShape { Aliases: [] } || (place.Shape is ArrayShape && place.Type == typeof(byte[]));
+
+    // A string's length includes its two quotes. One with an escape is cut short, and is then rejected.
+    private static int TokenLength(ReadOnlySpan<byte> rest, ReadOnlySpan<byte> ends) =>
+        rest is [(byte)'"', ..] ? rest[1..].IndexOfAny(QuoteOrEscape) + 2 : rest.IndexOfAny(ends);
 
     /// <summary>What precedes the first field; empty if the image is no object.</summary>
     private static ReadOnlySpan<byte> HeadOf(ReadOnlySpan<byte> image) =>
@@ -91,9 +99,7 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
                 return null;
 
             rest = rest[labels[i].Length..];
-
-            // A string's length includes its two quotes. One with an escape is cut short, and TrySet then rejects it.
-            int length = rest is [(byte)'"', ..] ? rest[1..].IndexOfAny(QuoteOrEscape) + 2 : rest.IndexOfAny(",}"u8);
+            int length = TokenLength(rest, ",}"u8);
             if (length <= 0 || !TrySet(target, shape.Slots[i], rest[..length]))
                 return null;
 
@@ -116,20 +122,22 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
 
     private static bool TrySet(object target, Slot slot, ReadOnlySpan<byte> token)
     {
-        // Null stands for the literal null, a string with escapes, or any other token that is not read here.
-        object? value = token switch
-        {
-            [(byte)'"', .. var text, (byte)'"'] when slot.Type == typeof(string) =>
-                Utf8.IsValid(text) ? Encoding.UTF8.GetString(text) : null,
-            [(byte)'"', .. var text, (byte)'"'] when slot.Type == typeof(byte[]) => TryDecode(text),
-            [(byte)'"', .., not (byte)'"'] or [(byte)'n', ..] => null, // a string that was cut short, or null
-            _ => TryReadScalar(token, slot.Shape as ScalarShape),
-        };
+        object? value = TryReadToken(slot, token);
         if (value is not null)
             slot.Field.SetValue(target, value);
 
         return value is not null || (slot.AllowsNull && token.SequenceEqual("null"u8));
     }
+
+    // Null stands for the literal null, a string with escapes, or any other token that is not read here.
+    private static object? TryReadToken(Place place, ReadOnlySpan<byte> token) => token switch
+    {
+        [(byte)'"', .. var text, (byte)'"'] when place.Type == typeof(string) =>
+            Utf8.IsValid(text) ? Encoding.UTF8.GetString(text) : null,
+        [(byte)'"', .. var text, (byte)'"'] when place.Type == typeof(byte[]) => TryDecode(text),
+        [(byte)'"', .., not (byte)'"'] or [(byte)'n', ..] => null, // a string that was cut short, or null
+        _ => TryReadScalar(token, place.Shape as ScalarShape),
+    };
 
     // Decodes Base64. An empty array is left to the image reader, because it may stand for Array.Empty.
     private static byte[]? TryDecode(ReadOnlySpan<byte> text)

@@ -23,12 +23,14 @@ internal sealed class CommitWindow(RaftNodeOptions options)
     /// <summary>The <see cref="TransactionCall.Work"/> that may be in flight.</summary>
     public long Size => Volatile.Read(ref _size);
 
+    private bool HasSpace => _inFlight <= _size;
+
     /// <summary>Takes space for a commit, unless it would have to wait.</summary>
     public bool TryEnter(long work)
     {
         lock (_lock)
         {
-            bool hasSpace = _waiting.Count == 0 && _inFlight < _size;
+            bool hasSpace = _waiting.Count == 0 && HasSpace;
             _inFlight += hasSpace ? work : 0;
             return hasSpace;
         }
@@ -82,7 +84,7 @@ internal sealed class CommitWindow(RaftNodeOptions options)
 
     private void AdmitWaiting()
     {
-        while (_inFlight <= _size && _waiting.First?.Value is (long work, { } admitted))
+        while (HasSpace && _waiting.First?.Value is (long work, { } admitted))
         {
             _waiting.RemoveFirst();
             _inFlight += work;

@@ -35,6 +35,8 @@ internal sealed class Committer
 
     public TurnQueue Turns { get; }
 
+    public long SessionId => _session.Id;
+
     public Task<T> RunAsync<T>(TransactionCall<T> call) =>
         _node.Meter.IsObserved ? MeasureAsync(call) : LoopAsync(call);
 
@@ -68,9 +70,17 @@ internal sealed class Committer
         if (_node.Options.RunsFunctionsTwice)
             call.Run(_engine.Snapshot);
 
-        while ((call.HasWrites && !MayHaveOldVersion(call)) || !await IsConfirmedAsync(call).ConfigureAwait(false))
+        while (call.Obstacle is not null || (call.HasWrites && !MayHaveOldVersion(call))
+            || !await IsConfirmedAsync(call).ConfigureAwait(false))
         {
             call.Cancellation.ThrowIfCancellationRequested();
+            if (call.Obstacle is { } obstacle)
+            {
+                await obstacle.WaitAsync(_engine, call.Elapsed, call.Cancellation).ConfigureAwait(false);
+                await RerunAsync(call, _engine.Snapshot).ConfigureAwait(false);
+                continue;
+            }
+
             bool waitsForTurn = Turns.IsNeededBy(call);
             Commit? commit =
                 waitsForTurn ? await Turns.WaitAsync(call).ConfigureAwait(false)
@@ -121,7 +131,7 @@ internal sealed class Committer
 
     /// <summary>
     /// Finds out whether the outcome of a function is that of a current state. If its reads have changed, it runs
-    /// again on such a state. False if it writes.
+    /// again on such a state. False if it writes, or has met an obstacle.
     /// </summary>
     private async Task<bool> IsConfirmedAsync(TransactionCall call)
     {
@@ -134,7 +144,7 @@ internal sealed class Committer
         if (call.Validate(current) != CommitVerdict.Valid)
             await RerunAsync(call, current).ConfigureAwait(false);
 
-        return !call.HasWrites;
+        return !call.HasWrites && call.Obstacle is null;
     }
 
     private Task RunSlowAsync(TransactionCall call)

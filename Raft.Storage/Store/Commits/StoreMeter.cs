@@ -35,10 +35,8 @@ internal sealed class StoreMeter(NodeMeter meter)
 
     private static IEnumerable<(string Name, long Rows, long Bytes)> Sizes(StoreEngine engine)
     {
-        (string Name, long Rows, long Bytes)[] tables;
-        lock (engine.Lock)
-            tables = [.. engine.Store.Tables.All.Select(table => (table.Name, table.Rows, table.Bytes))];
-
+        (string Name, long Rows, long Bytes)[] tables =
+            [.. engine.Snapshot.Tables.Select(table => (table.Name, table.Rows, table.Bytes))];
         if (tables.Length <= MaxTables)
             return tables;
 

@@ -7,7 +7,7 @@ namespace Raft.Storage.Store;
 /// One call of <see cref="RaftStore.RunAsync{T}(Func{RaftTransaction, T}, CancellationToken)"/>, and the latest run of
 /// its function. It belongs to its caller, except while it is in the <see cref="TurnQueue"/>.
 /// </summary>
-internal abstract class TransactionCall(RaftNode<long> node, ValueCodecs codecs, CancellationToken cancellation)
+internal abstract class TransactionCall(RaftNode<long> node, KnownTables tables, CancellationToken cancellation)
 {
     // What an entry, and an item that it reads again, cost a cluster beside the entry's bytes.
     private const int WorkPerEntry = 128;
@@ -31,7 +31,10 @@ internal abstract class TransactionCall(RaftNode<long> node, ValueCodecs codecs,
 
     public bool HasWrites { get; private set; }
 
-    /// <summary>Whether the entry is within the limits, as every entry with writes is.</summary>
+    /// <summary>What has kept the latest run from ending. The function must run again once that has gone.</summary>
+    public Obstacle? Obstacle { get; private set; }
+
+    /// <summary>Whether the entry is complete and within the limits, as every entry with writes is.</summary>
     public bool FitsInLog { get; private set; }
 
     /// <summary>What the entry costs the cluster, as so many bytes would.</summary>
@@ -74,26 +77,28 @@ internal abstract class TransactionCall(RaftNode<long> node, ValueCodecs codecs,
     public void Run(StoreState state)
     {
         long began = Platform.Timestamp;
-        TransactionRecord record = new(state, node.Options.Raft.MaxEntryBytes);
+        NamesVersion = node.Member.Protocol.Required >= NodeCodec.BoundedStoreProtocol;
+        TransactionRecord record = new(state, node.Options.Raft.MaxEntryBytes) { HasAllOperations = NamesVersion };
+        RaftTransaction transaction = new(state, tables, record);
 
         // The function may ask the store or the node, which gets a new version a moment later.
         ApplicationVersion = Math.Min(state.ApplicationVersion, node.ActiveVersion);
         Failure = null;
         try
         {
-            Invoke(new RaftTransaction(state, codecs, record));
+            Invoke(transaction);
         }
         catch (Exception exception)
         {
             Failure = ExceptionDispatchInfo.Capture(exception);
         }
 
-        HasWrites = record.HasWrites && Failure is null;
-        NamesVersion = node.Member.Protocol.Required >= NodeCodec.BoundedStoreProtocol;
+        Obstacle = transaction.Obstacle;
+        HasWrites = record.HasWrites && Failure is null && Obstacle is null;
         int? version = NamesVersion ? ApplicationVersion : null;
         Entry = record.Encode(HasWrites, version);
         string? exceeded = record.FindExceededLimit(Entry);
-        FitsInLog = exceeded is null;
+        FitsInLog = exceeded is null && Obstacle is null;
         if (HasWrites && exceeded is not null)
         {
             Failure = ExceptionDispatchInfo.Capture(new ArgumentException(exceeded));
@@ -110,8 +115,8 @@ internal abstract class TransactionCall(RaftNode<long> node, ValueCodecs codecs,
 
 /// <inheritdoc/>
 internal sealed class TransactionCall<T>(
-    Func<RaftTransaction, T> function, RaftNode<long> node, ValueCodecs codecs, CancellationToken cancellation)
-    : TransactionCall(node, codecs, cancellation)
+    Func<RaftTransaction, T> function, RaftNode<long> node, KnownTables tables, CancellationToken cancellation)
+    : TransactionCall(node, tables, cancellation)
 {
     private T _result = default!;
 

@@ -1,5 +1,27 @@
 namespace Raft.Storage.Store;
 
+/// <summary>Writes the operations by which a transaction changes an index.</summary>
+internal delegate void IndexWrites(ref OperationWriter writer);
+
+/// <summary>What a scan has seen of one part of an index.</summary>
+internal sealed class IndexRead(string table, int slot, IndexPart part)
+{
+    private long _fingerprints;
+
+    /// <summary>How far the scan has got.</summary>
+    public required IndexRange Range { get; set; }
+
+    public int Count { get; private set; }
+
+    public void Add(StoreItem entry)
+    {
+        Count++;
+        _fingerprints += entry.Fingerprint;
+    }
+
+    public void Encode(ref OperationWriter writer) => writer.ScanIndex(table, slot, part, Range, Count, _fingerprints);
+}
+
 /// <summary>Records what one run of a function reads and writes, and turns that into an entry.</summary>
 /// <param name="state">What the function reads.</param>
 /// <param name="maxEntryBytes">The limit of the entry.</param>
@@ -8,29 +30,41 @@ internal sealed class TransactionRecord(StoreState state, long maxEntryBytes)
     /// <summary>Every node repeats the reads of a commit, and applies nothing else meanwhile.</summary>
     public const int MaxReads = 100_000;
 
+    // The version of a write that keeps its row's value.
+    private const long TouchMark = -1;
+
     // The state's items, and one with the stamp 0 for each absent key.
     private ItemTree<ByKey> _reads = ItemTree<ByKey>.Empty;
 
     // Here, ExpiresAt is counted from the commit.
     private ItemTree<ByKey> _writes = ItemTree<ByKey>.Empty;
     private List<RangeRead>? _scans;
+    private List<(Operation Kind, string Table)>? _numbers; // the catalogs and the counts that were read
+    private List<IndexRead>? _indexScans;
     private object? _owner;
     private long _readKeys;
     private long _writtenBytes;
 
-    public bool HasWrites => _writes.First is not null;
+    /// <summary>Whether the entry may have the operations of protocol 11.</summary>
+    public bool HasAllOperations { get; init; }
 
-    public long ReadCount => _readKeys + (_scans?.Sum(scan => (long)Math.Max(scan.Count, 1)) ?? 0);
+    /// <summary>Set by a transaction that changes only an index.</summary>
+    public IndexWrites? IndexWrites { get; set; }
+
+    public bool HasWrites => _writes.First is not null || IndexWrites is not null;
+
+    public long ReadCount => _readKeys + (_scans?.Sum(scan => (long)Math.Max(scan.Count, 1)) ?? 0)
+        + (_indexScans?.Sum(scan => (long)scan.Count) ?? 0);
 
     // The first owner is this object, which saves an allocation.
     private object Owner => _owner ?? this;
 
     /// <summary>The function's own write of a key, which may be a removal, or else the state's item.</summary>
-    public StoreItem? Read(string table, string key)
-    {
-        if (_writes.Find(new ByKey(table, key)) is { } own)
-            return own;
+    public StoreItem? Read(string table, string key) => FindWrite(table, key) ?? ReadStored(table, key);
 
+    /// <summary>The state's item, even if the function has written its key.</summary>
+    public StoreItem? ReadStored(string table, string key)
+    {
         // A loop over a scan often reads or removes the key that it has just got.
         StoreItem? item = state.Find(table, key);
         if (_scans?[^1].Covers(table, key) == true)
@@ -43,18 +77,59 @@ internal sealed class TransactionRecord(StoreState state, long maxEntryBytes)
         return item;
     }
 
-    /// <exception cref="ArgumentException">The entry would be too large.</exception>
-    public void Write(string table, string key, byte[]? value, long lifetime)
+    /// <summary>The function's own write of a key, which may be a removal. It has its lifetime as its expiry.</summary>
+    public StoreItem? FindWrite(string table, string key) => _writes.Find(new ByKey(table, key));
+
+    /// <summary>Returns the writes so far, which later ones do not change.</summary>
+    public ItemTree<ByKey> FreezeWrites()
     {
-        StoreItem write = new(table, key, value, ExpiresAt: lifetime);
-        long bytes = _writtenBytes + SizeOf(write) - SizeOf(_writes.Find(ByKey.Of(write)));
-        if (bytes > maxEntryBytes)
-            throw new ArgumentException(DescribeSize(bytes));
+        if (_writes.First is not null)
+            _owner = new object();
 
-        _writes = _writes.Set(write, Owner, out _);
-        _writtenBytes = bytes;
+        return _writes;
+    }
 
-        static long SizeOf(StoreItem? item) => item is null ? 0 : 1 + item.Key.Length + (item.Value?.Length ?? 0);
+    /// <summary>The number of a table's rows, after the function's writes.</summary>
+    public long Count(string table)
+    {
+        if (!HasAllOperations)
+            return Scan(new KeyRange(table), descending: false).LongCount();
+
+        AddNumber(Operation.Count, table);
+        long count = state.Count(table);
+        foreach (StoreItem write in new KeyRange(table).Scan(_writes, descending: false))
+            count += (write.Value is null ? 0 : 1) - (ReadStored(table, write.Key) is null ? 0 : 1);
+
+        return count;
+    }
+
+    public void ReadCatalog(string table) => AddNumber(Operation.ReadCatalog, table);
+
+    /// <summary>Begins the record of a scan of an index. The table's catalog must have been read.</summary>
+    public IndexRead ScanIndex(string table, int slot, IndexPart part, IndexRange range)
+    {
+        (_indexScans ??= []).Add(new IndexRead(table, slot, part) { Range = range });
+        return _indexScans[^1];
+    }
+
+    /// <param name="table">The table's name.</param>
+    /// <param name="key">The key.</param>
+    /// <param name="value">Null for a removal.</param>
+    /// <param name="lifetime">As in <see cref="Operation.Set"/>.</param>
+    /// <param name="keys">A key for each slot of the table's catalog, which must have been read; or null.</param>
+    /// <exception cref="ArgumentException">The entry would be too large.</exception>
+    public void Write(string table, string key, byte[]? value, long lifetime, IndexKey[]? keys = null) =>
+        Add(new StoreItem(table, key, value, ExpiresAt: lifetime) { Keys = keys });
+
+    /// <summary>Gives a row that was read, or written by the function, a new lifetime.</summary>
+    public void Touch(StoreItem row, long lifetime)
+    {
+        if (FindWrite(row.Table, row.Key) is not null)
+            Add(row with { ExpiresAt = lifetime });
+        else if (HasAllOperations)
+            Add(row with { ExpiresAt = lifetime, Version = TouchMark });
+        else
+            Write(row.Table, row.Key, row.Value, lifetime);
     }
 
     /// <summary>
@@ -65,8 +140,7 @@ internal sealed class TransactionRecord(StoreState state, long maxEntryBytes)
     {
         RangeRead read = new(range, descending);
         (_scans ??= []).Add(read);
-        ItemTree<ByKey> earlierWrites = _writes;
-        _owner = new object(); // freezes that tree
+        ItemTree<ByKey> earlierWrites = FreezeWrites();
         using IEnumerator<StoreItem> stored = state.Scan(range, descending).GetEnumerator();
         using IEnumerator<StoreItem> own = range.Scan(earlierWrites, descending).GetEnumerator();
         StoreItem? nextStored = Advance(stored);
@@ -102,14 +176,24 @@ internal sealed class TransactionRecord(StoreState state, long maxEntryBytes)
         if (applicationVersion is { } version)
             writer.ApplicationVersion(version);
 
+        for (int index = 0; index < _numbers?.Count; index++)
+        {
+            (Operation kind, string table) = _numbers[index];
+            long number = kind == Operation.Count ? state.Count(table) : state.FindTable(table)?.CatalogStamp ?? 0;
+            writer.ReadNumber(kind, table, number);
+        }
+
         foreach (StoreItem read in _reads.All())
             writer.Read(read.Table, read.Key, read.Stamp);
 
         for (int index = 0; index < _scans?.Count; index++)
             writer.Scan(_scans[index].Enumerated, _scans[index].Count, _scans[index].Fingerprints);
 
-        foreach (StoreItem write in includesWrites ? _writes.All() : [])
-            writer.Write(write.Table, write.Key, write.Value, lifetime: write.ExpiresAt);
+        for (int index = 0; index < _indexScans?.Count; index++)
+            _indexScans[index].Encode(ref writer);
+
+        if (includesWrites)
+            EncodeWrites(ref writer);
 
         return writer.Finish();
     }
@@ -133,6 +217,37 @@ internal sealed class TransactionRecord(StoreState state, long maxEntryBytes)
 
         bool isOneLower = string.CompareOrdinal(one.Key, other.Key) < 0;
         return isOneLower != descending ? one : other;
+    }
+
+    private void AddNumber(Operation kind, string table)
+    {
+        if (!(_numbers ??= []).Contains((kind, table)))
+            _numbers.Add((kind, table));
+    }
+
+    private void Add(StoreItem write)
+    {
+        long bytes = _writtenBytes + SizeOf(write) - SizeOf(_writes.Find(ByKey.Of(write)));
+        if (bytes > maxEntryBytes)
+            throw new ArgumentException(DescribeSize(bytes));
+
+        _writes = _writes.Set(write, Owner, out _);
+        _writtenBytes = bytes;
+
+        static long SizeOf(StoreItem? item) =>
+            item is null ? 0 : 1 + item.Key.Length + (item.Version == TouchMark ? 0 : item.Value?.Length ?? 0);
+    }
+
+    private void EncodeWrites(ref OperationWriter writer)
+    {
+        IndexWrites?.Invoke(ref writer);
+        foreach (StoreItem write in _writes.All())
+        {
+            if (write.Version == TouchMark)
+                writer.Touch(write.Table, write.Key, lifetime: write.ExpiresAt);
+            else
+                writer.Write(write.Table, write.Key, write.Value, lifetime: write.ExpiresAt, write.Keys);
+        }
     }
 
     private string DescribeSize(long bytes) =>

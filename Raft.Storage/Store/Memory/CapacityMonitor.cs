@@ -53,7 +53,7 @@ internal sealed class CapacityMonitor
     {
         get
         {
-            long size = _engine.Store.Tables.Bytes;
+            long size = _engine.Store.State.Bytes;
             long limit = Limit;
             long capacity = Volatile.Read(ref _capacity);
             if (size < Math.Min(limit, capacity) / 4 * 3)
@@ -73,7 +73,7 @@ internal sealed class CapacityMonitor
     public void OnRefused() => Volatile.Write(ref _hasRefused, true);
 
     public RaftUnavailableException Full() => new(
-        $"The store is full, because it holds {Describe(_engine.Store.Tables.Bytes)}: nothing was done. "
+        $"The store is full, because it holds {Describe(_engine.Store.State.Bytes)}: nothing was done. "
         + $"Reads continue, and so do writes that do not make it grow. {Advice}");
 
     private static string Describe(long bytes) =>
@@ -87,7 +87,7 @@ internal sealed class CapacityMonitor
 
     private void OnHousekeeping(RaftServer server)
     {
-        long size = _engine.Store.Tables.Bytes;
+        long size = _engine.Store.State.Bytes;
         CountSize(size);
         if (!_engine.IsLoading)
         {

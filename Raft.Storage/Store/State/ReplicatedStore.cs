@@ -32,13 +32,13 @@ internal sealed class ReplicatedStore
 
     public ReplicatedStore()
     {
-        Tables = new StoreTables(State);
-        History = new ChangeHistory(Tables.HasRows);
+        Expired = new ExpiredRows(State);
+        History = new ChangeHistory(table => State.FindTable(table)?.Rows > 0);
     }
 
     public StoreState State { get; } = new();
 
-    public StoreTables Tables { get; }
+    public ExpiredRows Expired { get; }
 
     public ChangeHistory History { get; }
 
@@ -71,13 +71,13 @@ internal sealed class ReplicatedStore
                 return 0;
             case StoreEntryKind.ExpireByTable:
                 AdvanceTime(time);
-                foreach (StoreTable table in Tables.WithFewestExpired(MaxTablesPerExpiry))
+                foreach (string table in Expired.TablesWithFewest(MaxTablesPerExpiry))
                     RemoveExpiredOf(table, MaxExpiredPerTable, term);
 
                 RemoveEarliestExpired(MaxExpiredPerEntry, term);
                 return 0;
             case StoreEntryKind.Limit:
-                Limit = Limit.After(entry, Tables.Bytes);
+                Limit = Limit.After(entry, State.Bytes);
                 return 0;
             case StoreEntryKind.Claim:
                 return 0;
@@ -89,7 +89,7 @@ internal sealed class ReplicatedStore
     public void AdvanceTime(long time)
     {
         foreach (StoreItem item in State.ExpiringUntil(time))
-            Tables.OnExpired(item);
+            Expired.Add(item);
 
         State.Time = Math.Max(State.Time, time);
     }
@@ -102,14 +102,21 @@ internal sealed class ReplicatedStore
         if (verdict != CommitVerdict.Valid || !writes.IsWrite)
             return verdict;
 
-        if (writes.ApplicationVersion is not null && Tables.HasExpired)
+        if (writes.ApplicationVersion is not null && !Expired.IsEmpty)
             RemoveExpiredFor(writes, term);
 
-        if (Limit.IsWithinReach(Tables.Bytes, entry.Length) && !Limit.Admits(GrowthOf(writes), Tables.Bytes))
+        if (Limit.IsWithinReach(State.Bytes, entry.Length) && !Limit.Admits(GrowthOf(writes), State.Bytes))
             return CommitVerdict.Full;
 
+        CommitHeader header = CommitHeader.Read(entry);
+        if (writes.IsOfIndex)
+        {
+            State.ChangeIndexes(writes, header);
+            return CommitVerdict.Valid;
+        }
+
         // The writes are in the order of their tables.
-        long stamp = CommitHeader.Read(entry).Stamp;
+        long stamp = header.Stamp;
         for (bool hasMore = true; hasMore;)
         {
             string table = writes.Table;
@@ -125,10 +132,9 @@ internal sealed class ReplicatedStore
     /// <summary>Adds an item of a snapshot, or makes a change that its history has.</summary>
     public void Load(StoreItem change, bool isInHistory)
     {
+        State.Load(change);
         if (isInHistory)
-            Put(change);
-        else
-            Tables.OnChange(State.Put(change), change);
+            Publish(change.Keys is null ? change : change with { Keys = null });
     }
 
     /// <summary>Returns the version of the change, or 0 if the condition fails or there is nothing to remove.</summary>
@@ -143,7 +149,7 @@ internal sealed class ReplicatedStore
         long version = NextVersion(StoreItem.DictionaryTable, term);
         byte[]? value = command.Removes ? null : command.Value.ToArray();
         StoreItem change = new(StoreItem.DictionaryTable, former?.Key ?? command.Key, value, version, Stamp: version);
-        if (Limit != SizeLimit.None && !Limit.Admits(GrowthOf(former, change), Tables.Bytes))
+        if (Limit != SizeLimit.None && !Limit.Admits(GrowthOf(former, change), State.Bytes))
             return CommitVerdict.Full;
 
         Put(change);
@@ -156,14 +162,29 @@ internal sealed class ReplicatedStore
         Growth growth = default;
         do
         {
-            long before = State.FindEvenIfExpired(writes.Table, writes.Key)?.Cost ?? 0;
-            long after = writes.Kind == Operation.Remove ? 0 : StoreItem.CostOf(writes.Key, writes.Value.Length);
-            bool isSmall = Limit.IsSmall(Tables.Find(writes.Table));
-            bool expires = after > 0 && writes.Lifetime != 0 && writes.Table != StoreItem.RequestTable;
+            StoredTable? table = State.FindTable(writes.Table);
+            long before = table?.CostOf(State.FindEvenIfExpired(writes.Table, writes.Key)) ?? 0;
+            long after = CostAfter(writes, table, before);
+            bool isSmall = Limit.IsSmall(table);
+            bool expires = writes is { Kind: Operation.Set, Lifetime: not 0, Table: not StoreItem.RequestTable };
             growth = growth.With(before, after, isSmall, isLease: isSmall && expires);
         }
         while (writes.MoveNext());
         return growth;
+    }
+
+    private static long CostAfter(in OperationReader write, StoredTable? table, long before)
+    {
+        long ofRow = StoreItem.CostOf(write.Key, write.Value.Length);
+        ByteReader keys = new(write.Keys, from: 0);
+        return write.Kind switch
+        {
+            Operation.Set when table?.Indexes is [_, ..] => ofRow + table.KeysOf(write.Keys).Sum(key => key.Cost),
+            Operation.Set => ofRow,
+            Operation.Remove => 0,
+            Operation.Fill when before > 0 => before + IndexKey.Read(ref keys).Cost,
+            _ => before,
+        };
     }
 
     private static Growth GrowthOf(StoreItem? former, StoreItem change) =>
@@ -176,8 +197,8 @@ internal sealed class ReplicatedStore
         int expiring = 0;
         do
         {
-            if (writes.Table != table && Tables.Find(table = writes.Table) is { } written)
-                RemoveExpiredOf(written, MaxExpiredPerTable, term);
+            if (writes.Table != table)
+                RemoveExpiredOf(table = writes.Table, MaxExpiredPerTable, term);
 
             expiring += writes is { Kind: Operation.Set, Lifetime: not 0 } ? 1 : 0;
         }
@@ -188,12 +209,12 @@ internal sealed class ReplicatedStore
     private void RemoveEarliestExpired(int count, long term)
     {
         for (int left = count; left > 0 && State.FirstToExpire is { } item && State.HasExpired(item); left--)
-            RemoveExpiredOf(Tables.Find(item.Table)!, count: 1, term);
+            RemoveExpiredOf(item.Table, count: 1, term);
     }
 
-    private void RemoveExpiredOf(StoreTable table, int count, long term)
+    private void RemoveExpiredOf(string table, int count, long term)
     {
-        for (int left = count; left > 0 && Tables.TakeExpired(table) is { } item; left--)
+        for (int left = count; left > 0 && Expired.Take(table) is { } item; left--)
         {
             long version = NextVersion(item.Table, term);
             Put(new StoreItem(item.Table, item.Key, Value: null, version, Stamp: version));
@@ -214,9 +235,18 @@ internal sealed class ReplicatedStore
             return;
 
         string key = former?.Key ?? write.Key; // one string for all changes of a key in the history
-        long expiresAt = write.Lifetime == 0 ? 0 : State.Time + write.Lifetime;
+
+        // A transaction that keeps a value or an expiry has read the row, so that still exists.
+        StoreItem? touched = write.Kind == Operation.Touch ? former : null;
+        long expiresAt = write.Lifetime switch
+        {
+            0 => 0,
+            OperationReader.SameExpiry => former!.ExpiresAt,
+            _ => State.Time + write.Lifetime,
+        };
+        byte[] value = touched?.Value ?? write.Value.ToArray();
         long version = NextVersion(write.Table, term);
-        Put(new StoreItem(write.Table, key, write.Value.ToArray(), version, stamp, expiresAt));
+        Put(new StoreItem(write.Table, key, value, version, stamp, expiresAt), write.Keys, touched);
     }
 
     // A cluster that is restored or recovered gets a very high term, which makes the version jump above all versions
@@ -224,9 +254,14 @@ internal sealed class ReplicatedStore
     private long NextVersion(string table, long term) =>
         table == StoreItem.RequestTable ? 0 : Math.Max(State.Version + 1, RestoredTerms.FirstVersion(term));
 
-    private void Put(StoreItem change)
+    private void Put(StoreItem change, ReadOnlySpan<byte> keys = default, StoreItem? touched = null)
     {
-        Tables.OnChange(State.Put(change), change);
+        Expired.OnReplaced(State.Put(change, keys, touched));
+        Publish(change);
+    }
+
+    private void Publish(StoreItem change)
+    {
         if (change.Version == 0)
             return;
 
@@ -237,7 +272,7 @@ internal sealed class ReplicatedStore
 
     private void EndTransaction(string table)
     {
-        if (Tables.HasExpiredIn(table))
+        if (Expired.HasAnyIn(table))
             History.JoinLatestToNext(table);
         else
             Observer?.OnConsistent(table);

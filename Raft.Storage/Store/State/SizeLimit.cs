@@ -39,8 +39,8 @@ internal readonly record struct SizeLimit(long Bytes, long ReserveEnd)
     private const long MaxReservePerWrite = 1024;
     private const long MinHistoryBytes = 4 * 1024 * 1024;
 
-    // The shortest write, of an empty value with an empty key, has 17 bytes in its entry.
-    private const int MaxCostPerEntryByte = (StoreItem.Overhead / 17) + 1;
+    // The shortest write, of an empty value with an empty key, has 17 bytes in its entry. Each index may mark its row.
+    private const int MaxCostPerEntryByte = ((1 + StoredTable.MaxStoredIndexes) * StoreItem.Overhead / 17) + 1;
 
     /// <summary>What the history may cost. It keeps replaced values, which the size does not count.</summary>
     public long HistoryBytes => Math.Max(Bytes / 16, MinHistoryBytes);
@@ -71,7 +71,7 @@ internal readonly record struct SizeLimit(long Bytes, long ReserveEnd)
     /// <summary>Whether an entry of this length could make a store of this size exceed the limit.</summary>
     public bool IsWithinReach(long size, int entryLength) => size + ((long)MaxCostPerEntryByte * entryLength) > Bytes;
 
-    public bool IsSmall(StoreTable? table) => (table?.Bytes ?? 0) < Reserve / 4;
+    public bool IsSmall(StoredTable? table) => (table?.Bytes ?? 0) < Reserve / 4;
 
     public bool Admits(Growth growth, long size)
     {

@@ -19,6 +19,11 @@ internal sealed record StoreItem(
     /// <summary>About what an item needs beside its key and value. It decides entries, so it is frozen.</summary>
     public const int Overhead = 160;
 
+    /// <summary>
+    /// What a row of the state has stored for its table's indexes; null in a change, and without any.
+    /// </summary>
+    public IndexKey[]? Keys { get; init; }
+
     /// <summary>The time from which the key no longer exists.</summary>
     public long LivesUntil => ExpiresAt == 0 ? long.MaxValue : ExpiresAt;
 

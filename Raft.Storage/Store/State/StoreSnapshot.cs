@@ -9,11 +9,13 @@ namespace Raft.Storage.Store;
 /// format 1   1, earlier items, latest changes, and the history's base if the versions jump there or more follows
 /// format 2   2, time, the history's base, the sessions, earlier items, latest changes
 /// format 3   3, the size limit, and then as format 2
+/// format 4   as format 3, with the catalogs before the earlier items
 /// </code>
 /// A state has format 1 until its first transaction, so that earlier releases can read a dictionary. It has format 3
-/// only while it has a limit. Earlier items are those that are not among the latest changes. Each list begins with its
-/// length. A change has its key, version and value. From format 2 on, its stamp, its expiry and its table follow; the
-/// table only if it differs from that of the change before.
+/// only while it has a limit, and format 4 only while it has an index. Earlier items are those that are not among the
+/// latest changes. Each list begins with its length. A change has its key, version and value. From format 2 on, its
+/// stamp, its expiry and its table follow; the table only if it differs from that of the change before. An item or a
+/// latest change ends with its <see cref="IndexKey"/> for each index of its table.
 /// <para>
 /// Each format may end with the tables' histories, which are what the <see cref="ChangeHistory"/> knows beyond the
 /// latest changes. Release 0.15.0 ignores them, and a digest leaves them out.
@@ -24,6 +26,8 @@ internal static class StoreSnapshot
     private const byte DictionaryFormat = 1;
     private const byte StoreFormat = 2;
     private const byte LimitedFormat = 3;
+    private const byte IndexedFormat = 4;
+    private const byte NotCovered = byte.MaxValue; // in place of the part of an index
     private const int Removal = -1; // in place of a value's length
     private const int BufferSize = 64 * 1024;
 
@@ -34,9 +38,11 @@ internal static class StoreSnapshot
     /// </param>
     public static Action<Stream> Capture(ReplicatedStore store, bool isDigest)
     {
-        byte[] head = EncodeHead(store);
-        bool isStore = head[0] != DictionaryFormat;
         StoreState state = store.State.Fork();
+        StoredTable[] indexed =
+            [.. state.Tables.Where(table => table.Indexes is not []).OrderBy(one => one.Name, StringComparer.Ordinal)];
+        byte[] head = EncodeHead(store, hasIndexes: indexed is not []);
+        bool isStore = head[0] != DictionaryFormat;
         ChangeHistory history = store.History;
         StoreItem[] latest = [.. history.Latest];
         long historyBase = history.Base;
@@ -49,8 +55,11 @@ internal static class StoreSnapshot
             using BinaryWriter writer =
                 new(new BufferedStream(snapshot, BufferSize), StrictUtf8.Encoding, leaveOpen: true);
             writer.Write(head);
-            WriteChanges(writer, state.Items.Where(item => item.Version <= historyBase), isStore);
-            WriteChanges(writer, latest, isStore);
+            if (indexed is not [])
+                WriteCatalogs(writer, indexed);
+
+            WriteChanges(writer, state.Items.Where(item => item.Version <= historyBase), isStore, state);
+            WriteChanges(writer, latest, isStore, state);
             if (endsWithBase)
                 writer.Write(historyBase);
 
@@ -63,18 +72,21 @@ internal static class StoreSnapshot
     {
         using BinaryReader reader = new(snapshot, StrictUtf8.Encoding, leaveOpen: true);
         byte format = reader.ReadByte();
-        if (format is not (DictionaryFormat or StoreFormat or LimitedFormat))
+        if (format is < DictionaryFormat or > IndexedFormat)
             throw new InvalidDataException("The snapshot was written by another state machine, or by a later release.");
 
         bool isStore = format != DictionaryFormat;
-        SizeLimit limit = format == LimitedFormat ? new(reader.ReadInt64(), reader.ReadInt64()) : SizeLimit.None;
+        SizeLimit limit = format >= LimitedFormat ? new(reader.ReadInt64(), reader.ReadInt64()) : SizeLimit.None;
         long time = isStore ? reader.ReadInt64() : 0;
         long? historyBase = isStore ? reader.ReadInt64() : null;
         ReplicatedStore store = new() { Sessions = isStore ? SessionTable.Read(reader) : new() };
-        foreach (StoreItem item in ReadChanges(reader, isStore))
+        if (format == IndexedFormat)
+            ReadCatalogs(reader, store.State);
+
+        foreach (StoreItem item in ReadChanges(reader, isStore, store.State))
             store.Load(item, isInHistory: false);
 
-        StoreItem[] latest = [.. ReadChanges(reader, isStore)];
+        StoreItem[] latest = [.. ReadChanges(reader, isStore, store.State)];
         store.History.BeginAfter(historyBase ?? TryReadNumber(reader) ?? UsualHistoryBase(latest));
         foreach (StoreItem change in latest)
             store.Load(change, isInHistory: true);
@@ -90,16 +102,16 @@ internal static class StoreSnapshot
     private static long? TryReadNumber(BinaryReader reader) =>
         reader.ReadBytes(sizeof(long)) is [_, ..] bytes ? BinaryPrimitives.ReadInt64LittleEndian(bytes) : null;
 
-    private static byte[] EncodeHead(ReplicatedStore store)
+    private static byte[] EncodeHead(ReplicatedStore store, bool hasIndexes)
     {
-        bool isLimited = store.Limit != SizeLimit.None;
-        if (!isLimited && store.Sessions.Position == 0)
+        bool namesLimit = hasIndexes || store.Limit != SizeLimit.None;
+        if (!namesLimit && store.Sessions.Position == 0)
             return [DictionaryFormat];
 
         using MemoryStream head = new();
         using BinaryWriter writer = new(head);
-        writer.Write(isLimited ? LimitedFormat : StoreFormat);
-        if (isLimited)
+        writer.Write(hasIndexes ? IndexedFormat : namesLimit ? LimitedFormat : StoreFormat);
+        if (namesLimit)
         {
             writer.Write(store.Limit.Bytes);
             writer.Write(store.Limit.ReserveEnd);
@@ -109,6 +121,32 @@ internal static class StoreSnapshot
         writer.Write(store.History.Base);
         store.Sessions.Write(writer);
         return head.ToArray();
+    }
+
+    private static void WriteCatalogs(BinaryWriter writer, StoredTable[] tables)
+    {
+        writer.Write(tables.Sum(table => table.Indexes.Length));
+        foreach (StoredTable table in tables)
+        {
+            foreach (StoredIndex index in table.Indexes)
+            {
+                writer.Write(table.Name);
+                writer.Write(index.Name);
+                writer.Write(index.Generation);
+                writer.Write(index.IsFilled);
+                writer.Write(table.CatalogStamp);
+            }
+        }
+    }
+
+    private static void ReadCatalogs(BinaryReader reader, StoreState state)
+    {
+        for (int left = reader.ReadInt32(); left > 0; left--)
+        {
+            state.AddIndex(
+                table: reader.ReadString(), name: reader.ReadString(), generation: reader.ReadInt64(),
+                isFilled: reader.ReadBoolean(), catalogStamp: reader.ReadInt64());
+        }
     }
 
     /// <summary>Null if the latest changes tell all.</summary>
@@ -143,8 +181,8 @@ internal static class StoreSnapshot
         if (TryReadNumber(reader) is not { } earliest)
         {
             // Release 0.15.0 may have ended a transaction while its table had expired keys.
-            foreach (StoreTable table in store.Tables.WithFewestExpired(int.MaxValue))
-                store.History.JoinLatestToNext(table.Name);
+            foreach (string table in store.Expired.TablesWithFewest(int.MaxValue))
+                store.History.JoinLatestToNext(table);
 
             return;
         }
@@ -161,9 +199,11 @@ internal static class StoreSnapshot
         }
     }
 
-    private static void WriteChanges(BinaryWriter writer, IEnumerable<StoreItem> changes, bool isStore)
+    private static void WriteChanges(
+        BinaryWriter writer, IEnumerable<StoreItem> changes, bool isStore, StoreState? withKeysOf = null)
     {
         string table = StoreItem.DictionaryTable;
+        StoredIndex[] indexes = withKeysOf?.FindTable(table)?.Indexes ?? [];
         writer.Write(changes.Count());
         foreach (StoreItem change in changes)
         {
@@ -178,13 +218,46 @@ internal static class StoreSnapshot
             writer.Write7BitEncodedInt64(change.ExpiresAt);
             writer.Write(change.Table != table);
             if (change.Table != table)
+            {
                 writer.Write(table = change.Table);
+                indexes = withKeysOf?.FindTable(table)?.Indexes ?? [];
+            }
+
+            if (indexes is not [])
+                WriteKeys(writer, indexes, change, withKeysOf!);
         }
     }
 
-    private static IEnumerable<StoreItem> ReadChanges(BinaryReader reader, bool isStore)
+    /// <summary>A change of the history has no keys, and needs them only if no later one has replaced it.</summary>
+    private static void WriteKeys(BinaryWriter writer, StoredIndex[] indexes, StoreItem change, StoreState state)
+    {
+        StoreItem? row = change.Keys is null ? state.FindEvenIfExpired(change.Table, change.Key) : change;
+        foreach (StoredIndex index in indexes)
+        {
+            IndexKey? key = row?.Version == change.Version ? index.KeyOf(row) : null;
+            writer.Write((byte?)key?.Part ?? NotCovered);
+            if (key is { Part: IndexPart.Keyed, Text: { } text })
+                writer.Write(text);
+        }
+    }
+
+    private static IndexKey[] ReadKeys(BinaryReader reader, StoredIndex[] indexes)
+    {
+        IndexKey[] keys = new IndexKey[indexes.Length];
+        for (int slot = 0; slot < keys.Length; slot++)
+        {
+            IndexPart part = (IndexPart)reader.ReadByte();
+            string text = part == IndexPart.Keyed ? reader.ReadString() : "";
+            keys[slot] = (byte)part == NotCovered ? IndexKey.Dirty : new IndexKey(part, text, indexes[slot].Id);
+        }
+
+        return keys;
+    }
+
+    private static IEnumerable<StoreItem> ReadChanges(BinaryReader reader, bool isStore, StoreState? withKeysOf = null)
     {
         string table = StoreItem.DictionaryTable;
+        StoredIndex[] indexes = withKeysOf?.FindTable(table)?.Indexes ?? [];
         for (int left = reader.ReadInt32(); left > 0; left--)
         {
             string key = reader.ReadString();
@@ -194,9 +267,13 @@ internal static class StoreSnapshot
             long stamp = isStore ? reader.ReadInt64() : version;
             long expiresAt = isStore ? reader.Read7BitEncodedInt64() : 0;
             if (isStore && reader.ReadBoolean())
+            {
                 table = reader.ReadString();
+                indexes = withKeysOf?.FindTable(table)?.Indexes ?? [];
+            }
 
-            yield return new StoreItem(table, key, value, version, stamp, expiresAt);
+            IndexKey[]? keys = indexes is [] ? null : ReadKeys(reader, indexes);
+            yield return new StoreItem(table, key, value, version, stamp, expiresAt) { Keys = keys };
         }
     }
 }

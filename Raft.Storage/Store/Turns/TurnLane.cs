@@ -45,6 +45,7 @@ internal sealed class TurnLane(long id, TableSet tables, bool isSlow, TurnLanes 
     private TimeSpan _claimDuration; // until the latest answer
     private TimeSpan? _firstRunAt; // since the latest claim
     private bool _hasConflictSinceClaim;
+    private bool _awaitsAllAnswers;
     private TimeSpan _busyAt;
 
     public TableSet Tables => tables;
@@ -73,6 +74,13 @@ internal sealed class TurnLane(long id, TableSet tables, bool isSlow, TurnLanes 
     {
         Protect(waiter);
         _waiting.Enqueue(waiter);
+    }
+
+    /// <summary>Puts a call back at the front, where it runs again once all commits in flight are answered.</summary>
+    public void Defer(TurnWaiter waiter)
+    {
+        _awaitsAllAnswers = true;
+        _waiting = new Queue<TurnWaiter>(_waiting.Prepend(waiter));
     }
 
     /// <summary>Decides what happens next: a claim is sent, or a call runs, or nothing until the next event.</summary>
@@ -128,7 +136,9 @@ internal sealed class TurnLane(long id, TableSet tables, bool isSlow, TurnLanes 
             _workInFlight -= _inFlight.Dequeue().Work;
 
         int divisor = IsWindowFull ? 2 : 1;
-        IsWindowFull = _inFlight.Count >= MaxInFlight / divisor || _workInFlight > window / divisor;
+        _awaitsAllAnswers &= _inFlight.Count > 0;
+        IsWindowFull =
+            _awaitsAllAnswers || _inFlight.Count >= MaxInFlight / divisor || _workInFlight > window / divisor;
         return !IsWindowFull;
     }
 

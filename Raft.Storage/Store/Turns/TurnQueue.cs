@@ -128,7 +128,26 @@ internal sealed class TurnQueue(RaftNode<long> node, StoreEngine engine, CommitS
             if (runs++ % RunsPerSpeculation == 0 || worker.Lane.IsSlow)
                 state = Speculate(worker);
 
-            waiter!.Sent.SetResult(RunInTurn(waiter, state!, worker));
+            Commit? commit = RunInTurn(waiter!, state!, worker);
+            TransactionCall call = waiter!.Call;
+            bool awaitsCommit = call.Obstacle == Obstacle.Commit && !call.Cancellation.IsCancellationRequested;
+            if (awaitsCommit && TryDefer(waiter, worker))
+                runs = 0;
+            else
+                waiter.Sent.SetResult(commit);
+        }
+    }
+
+    /// <summary>Lets a call keep its place until the commits before it are answered.</summary>
+    private bool TryDefer(TurnWaiter waiter, Worker worker)
+    {
+        worker.Speculation = null;
+        lock (_lock)
+        {
+            if (!worker.IsReplaced)
+                worker.Lane.Defer(waiter);
+
+            return !worker.IsReplaced;
         }
     }
 
@@ -187,7 +206,8 @@ internal sealed class TurnQueue(RaftNode<long> node, StoreEngine engine, CommitS
     {
         TransactionCall call = waiter.Call;
         KeyRange? conflict = null;
-        if (!call.Cancellation.IsCancellationRequested && call.Validate(state) is not CommitVerdict.Valid and int read)
+        int read = call.Validate(state);
+        if (!call.Cancellation.IsCancellationRequested && (read != CommitVerdict.Valid || call.Obstacle is not null))
         {
             conflict = read >= 0 ? OperationReader.RangeAt(call.Entry, read) : null;
             call.Contested = conflict ?? call.Contested;

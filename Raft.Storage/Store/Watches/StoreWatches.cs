@@ -80,7 +80,7 @@ internal sealed class StoreWatches
             Platform.Queue(static self => _ = self.CheckContactAsync(), this);
 
         _isCheckingContact = true;
-        return _engine.Feeds.Attach(table, prefix, _engine.Store.Tables.HasExpiredIn(table));
+        return _engine.Feeds.Attach(table, prefix, _engine.Store.Expired.HasAnyIn(table));
     }
 
     /// <summary>
