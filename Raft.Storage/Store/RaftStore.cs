@@ -354,9 +354,10 @@ public sealed partial class RaftStore : IStateMachine<long>, INodeBound<long>
         StoreState state = await _engine.ReadAsync(cancellation).ConfigureAwait(false);
         while (true)
         {
+            bool hasWaited = began is not null;
             (T result, Obstacle? obstacle) = FunctionThreads.TryEnterPool()
-                ? ReadInPool(state, function)
-                : await ReadOutsidePoolAsync(state, function, cancellation).ConfigureAwait(false);
+                ? ReadInPool(state, function, hasWaited)
+                : await ReadOutsidePoolAsync(state, function, hasWaited, cancellation).ConfigureAwait(false);
             if (obstacle is null)
                 return result;
 
@@ -366,11 +367,11 @@ public sealed partial class RaftStore : IStateMachine<long>, INodeBound<long>
         }
     }
 
-    private (T, Obstacle?) ReadInPool<T>(StoreState state, Func<RaftTransaction, T> function)
+    private (T, Obstacle?) ReadInPool<T>(StoreState state, Func<RaftTransaction, T> function, bool hasWaited)
     {
         try
         {
-            return Read(state, function);
+            return Read(state, function, hasWaited);
         }
         finally
         {
@@ -379,16 +380,16 @@ public sealed partial class RaftStore : IStateMachine<long>, INodeBound<long>
     }
 
     private Task<(T, Obstacle?)> ReadOutsidePoolAsync<T>(
-        StoreState state, Func<RaftTransaction, T> function, CancellationToken cancellation) =>
+        StoreState state, Func<RaftTransaction, T> function, bool hasWaited, CancellationToken cancellation) =>
         FunctionThreads.RunAsync(() =>
         {
             cancellation.ThrowIfCancellationRequested();
-            return Read(state, function);
+            return Read(state, function, hasWaited);
         });
 
-    private (T, Obstacle?) Read<T>(StoreState state, Func<RaftTransaction, T> function)
+    private (T, Obstacle?) Read<T>(StoreState state, Func<RaftTransaction, T> function, bool hasWaited)
     {
-        RaftTransaction transaction = new(state, _tables, record: null);
+        RaftTransaction transaction = new(state, _tables, record: null) { HasWaited = hasWaited };
         try
         {
             return (transaction.Run(function), transaction.Obstacle);

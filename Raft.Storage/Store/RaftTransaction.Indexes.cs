@@ -68,6 +68,7 @@ public sealed partial class RaftTransaction
     private IEnumerable<RaftItem<T>> Enumerate<T>(RaftIndex<T> index, IndexView view, IndexRange range, bool descending)
     {
         EnsureOpen();
+        EnsureOnOwnThread();
         ValueCodec<T> codec = _codecs.OfTable<T>();
         foreach (StoreItem entry in view.Query(range, descending))
         {
@@ -109,6 +110,7 @@ public sealed partial class RaftTransaction
     {
         ArgumentNullException.ThrowIfNull(index);
         EnsureOpen();
+        EnsureOnOwnThread(); // even a read changes its view
         foreach (LocalIndex known in _tables.IndexesOf(index.Table))
         {
             if (known.Name == index.Name)

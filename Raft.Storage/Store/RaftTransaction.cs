@@ -65,6 +65,9 @@ public sealed partial class RaftTransaction
 
     internal StoreState State => _state;
 
+    /// <summary>Whether an earlier run of the function has met an obstacle.</summary>
+    internal bool HasWaited { get; init; }
+
     /// <summary>What the function has to wait for. Its outcome does not count then, whatever it has caught.</summary>
     internal Obstacle? Obstacle { get; private set; }
 
@@ -402,7 +405,13 @@ public sealed partial class RaftTransaction
         }
 
         // A race could lose a read, which would then not be validated.
-        if (_record is not null && _thread != Environment.CurrentManagedThreadId)
+        if (_record is not null)
+            EnsureOnOwnThread();
+    }
+
+    private void EnsureOnOwnThread()
+    {
+        if (_thread != Environment.CurrentManagedThreadId)
             throw new InvalidOperationException("A transaction can be used only on the thread of its function.");
     }
 

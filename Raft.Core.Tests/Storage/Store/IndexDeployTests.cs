@@ -69,7 +69,7 @@ internal sealed class IndexDeployTests
 
     [TestCase(5)]
     [TestCase(Many)]
-    [TestCase(IndexFiller.MaxBacklog + 1)]
+    [TestCase(LocalIndex.MaxBacklog + 1)]
     public void AfterARollback_ASecondDeployIsExact(int written)
     {
         Seed(0, 10);
@@ -87,13 +87,34 @@ internal sealed class IndexDeployTests
         Assert.That(State(), Is.EqualTo(new RaftIndexInfo("name", true, 4 + written, 0, null)));
     }
 
-    [Test]
-    public void AUniqueWrite_WaitsForABurstOfTheOldBuild_InsteadOfMissingADuplicate()
+    [TestCase(Many)]
+    [TestCase(2 * LocalIndex.MaxBacklog)]
+    public void AUniqueWrite_WaitsForABurstOfTheOldBuild_InsteadOfMissingADuplicate(int written)
     {
         Fill(New, Indexed);
-        Seed(0, Many);
+        Seed(0, written);
 
         Assert.Throws<RaftDuplicateException>(() => New.Write(tx => tx.Set(Indexed, "late", "n999")));
+    }
+
+    [Test]
+    public void QueriesAndUniqueWrites_GetThrough_WhileTheOldBuildImportsInBatches()
+    {
+        Fill(New, Indexed);
+        bool isOver = false;
+        Task<bool> import = Old.Launch(async store =>
+        {
+            for (int first = 0; !isOver; first += 1200)
+                await store.RunAsync(tx => Write(tx, first, 1200, "n")).ConfigureAwait(false);
+
+            return true;
+        });
+        _cluster.RunUntil(() => Old.Store.Engine.Store.State.Version > Many);
+
+        Assert.That(New.Query(tx => tx.Find(ByName, "n1")?.Key), Is.EqualTo("1"));
+        New.Write(tx => tx.Set(Indexed, "late", "late"));
+        isOver = true;
+        _cluster.Await(import);
     }
 
     [Test]
@@ -168,6 +189,22 @@ internal sealed class IndexDeployTests
     }
 
     [Test]
+    public void ADifference_EndsWithItsRow()
+    {
+        Seed(0, 5);
+        Fill(New, Indexed);
+        RaftIndex<string> other = new("name", name => name.Replace("n3", "x"), unique: true);
+        RaftTable<string> table = new("users", other);
+        Assert.That(() => _cluster[3].Write(tx => tx.Set(table, "late", "late")), Throws.InvalidOperationException);
+
+        _cluster[3].Write(tx => tx.Remove(table, "3"));
+        _cluster.RunFor(1500);
+
+        _cluster[3].Write(tx => tx.Set(table, "late", "late"));
+        Assert.That(_cluster[3].Query(tx => tx.Scan(other).Count()), Is.EqualTo(5));
+    }
+
+    [Test]
     public void ADroppedIndex_FreesItsSpace_AndReturnsOnlyIfItIsUsed()
     {
         Seed(0, 10);
@@ -232,8 +269,10 @@ internal sealed class IndexDeployTests
         Assert.That(byIndex.SequenceEqual(all.OrderBy(item => item.Value, StringComparer.Ordinal)));
     }
 
-    private void Seed(int first, int count, string prefix = "n") => Old.Write(tx =>
-        Enumerable.Range(first, count).ToList().ForEach(row => tx.Set(Plain, $"{row}", $"{prefix}{row}")));
+    private static void Write(RaftTransaction tx, int first, int count, string prefix) =>
+        Enumerable.Range(first, count).ToList().ForEach(row => tx.Set(Plain, $"{row}", $"{prefix}{row}"));
+
+    private void Seed(int first, int count, string prefix = "n") => Old.Write(tx => Write(tx, first, count, prefix));
 
     private RaftIndexInfo State() => Old.Query(tx => tx.GetTables().Single().Indexes.Single());
 }

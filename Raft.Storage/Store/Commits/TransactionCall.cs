@@ -16,6 +16,7 @@ internal abstract class TransactionCall(RaftNode<long> node, KnownTables tables,
     private static readonly TimeSpan SlowDuration = TimeSpan.FromMilliseconds(10);
 
     private readonly TimeSpan _began = node.TimeProvider.Elapsed();
+    private bool _hasWaited;
 
     /// <summary>The function as the program has passed it.</summary>
     public required Delegate Function { get; init; }
@@ -79,7 +80,8 @@ internal abstract class TransactionCall(RaftNode<long> node, KnownTables tables,
         long began = Platform.Timestamp;
         NamesVersion = node.Member.Protocol.Required >= NodeCodec.BoundedStoreProtocol;
         TransactionRecord record = new(state, node.Options.Raft.MaxEntryBytes) { HasAllOperations = NamesVersion };
-        RaftTransaction transaction = new(state, tables, record);
+        _hasWaited |= Obstacle is not null;
+        RaftTransaction transaction = new(state, tables, record) { HasWaited = _hasWaited };
 
         // The function may ask the store or the node, which gets a new version a moment later.
         ApplicationVersion = Math.Min(state.ApplicationVersion, node.ActiveVersion);

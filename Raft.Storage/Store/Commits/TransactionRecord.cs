@@ -54,7 +54,7 @@ internal sealed class TransactionRecord(StoreState state, long maxEntryBytes)
     public bool HasWrites => _writes.First is not null || IndexWrites is not null;
 
     public long ReadCount => _readKeys + (_scans?.Sum(scan => (long)Math.Max(scan.Count, 1)) ?? 0)
-        + (_indexScans?.Sum(scan => (long)scan.Count) ?? 0);
+        + (_indexScans?.Sum(scan => (long)Math.Max(scan.Count, 1)) ?? 0);
 
     // The first owner is this object, which saves an allocation.
     private object Owner => _owner ?? this;

@@ -15,11 +15,14 @@ internal sealed class IndexAudit(LocalIndex index, StoreEngine engine, RaftNode<
 
     private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(100);
 
-    // No signal tells of a duplicate that was removed, or that a build without the unique flag has added.
-    private static readonly TimeSpan IntervalWithDuplicates = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
+    // No signal tells of a row that was mended, or of a duplicate that a build without the unique flag has added.
+    private static readonly TimeSpan IntervalWithProblems = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan Interval = TimeSpan.FromMinutes(5);
 
     private long _checkedGeneration;
+    private (long Generation, long Changes) _searched;
+
+    private bool HasDifference => index.Difference is not null;
 
     public async Task RunAsync()
     {
@@ -29,43 +32,49 @@ internal sealed class IndexAudit(LocalIndex index, StoreEngine engine, RaftNode<
             if (node.Completion.IsCompleted)
                 return;
 
-            await CheckSelectorAsync().ConfigureAwait(false);
+            (long Generation, long Changes)? present = FindFilled();
+            if (present is { Generation: long generation } && (generation != _checkedGeneration || HasDifference))
+                await CheckSelectorAsync(generation).ConfigureAwait(false);
+
             long began = Platform.Timestamp;
-            if (index.IsUnique)
+            if (index.IsUnique && (present ?? default) != _searched)
                 index.Duplicates = await FunctionThreads.RunAsync(FindDuplicates).ConfigureAwait(false);
 
+            _searched = present ?? default;
             TimeSpan pause = MinPause + (PauseFactor * Platform.ElapsedSince(began));
             await Platform.Share(node.Completion).WaitAsync(pause, Platform.Time)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            await changed.WaitAsync(index.Duplicates is null ? Interval : IntervalWithDuplicates, Platform.Time)
+            bool hasProblem = index.Duplicates is not null || HasDifference;
+            await changed.WaitAsync(hasProblem ? IntervalWithProblems : Interval, Platform.Time)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
-    private async Task CheckSelectorAsync()
-    {
-        if (index.FindIn(engine.Snapshot)?.Generation is not { } generation || generation == _checkedGeneration)
-            return;
+    private (long Generation, long Changes)? FindFilled() =>
+        index.FindIn(engine.Snapshot) is { IsFilled: true } stored ? (stored.Generation, stored.Changes) : null;
 
+    private async Task CheckSelectorAsync(long generation)
+    {
         // After a start, the node's state may lack most rows.
         Task barrier = node.Requests.ReadAsync(static _ => 0, 0, isLocal: false, CancellationToken.None).AsTask();
         await barrier.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!barrier.IsCompletedSuccessfully)
             return;
 
+        object? finding = index.Difference;
         for (string? from = ""; from is not null && !node.Completion.IsCompleted;)
         {
             await engine.LoadedAsync(CancellationToken.None).ConfigureAwait(false);
             long began = Platform.Timestamp;
-            from = await FunctionThreads.RunAsync(() => CheckRows(from)).ConfigureAwait(false);
+            from = await FunctionThreads.RunAsync(() => CheckRows(from, finding)).ConfigureAwait(false);
             await Platform.Delay(Platform.ElapsedSince(began)).ConfigureAwait(false);
         }
 
         _checkedGeneration = generation;
     }
 
-    /// <summary>Returns the key at which to go on; null at the end.</summary>
-    private string? CheckRows(string from)
+    /// <summary>Returns the key at which to go on; null at the end, or at a difference.</summary>
+    private string? CheckRows(string from, object? finding)
     {
         StoreState state = engine.Snapshot;
         if (index.FindIn(state) is not { } stored)
@@ -77,8 +86,12 @@ internal sealed class IndexAudit(LocalIndex index, StoreEngine engine, RaftNode<
             if (left-- == 0)
                 return row.Key;
 
-            index.Check(stored, row);
+            if (!index.Check(stored, row))
+                return null;
         }
+
+        if (finding is not null)
+            index.Forget(finding);
 
         return null;
     }

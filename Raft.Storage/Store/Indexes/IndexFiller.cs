@@ -12,19 +12,20 @@ namespace Raft.Storage.Store;
 /// </remarks>
 internal sealed class IndexFiller(LocalIndex index, RaftStore store, RaftNode<long> node)
 {
-    /// <summary>Writes wait for the cleaning of so many dirty rows. With more, the index counts as unfilled.</summary>
-    public const int MaxBacklog = 20_000;
-
-    private const int MaxRowsPerCommit = 500;
+    // A fill leaves time for the writes. Cleaning must outrun a build that writes in large batches.
+    private const int MaxRowsPerFill = 1000;
+    private const int MaxRowsPerCleaning = 10_000;
     private const int BytesPerFill = 32;
 
     private static readonly TimeSpan StandBackPause = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
 
     private readonly StoreEngine _engine = store.Engine;
-    private readonly long _maxBytesPerCommit = Math.Min(256 * 1024, node.Options.Raft.MaxEntryBytes / 2);
+    private readonly long _maxBytesPerCommit = Math.Min(1024 * 1024, node.Options.Raft.MaxEntryBytes / 2);
     private (long Session, long Rows) _seenFill;
     private long _retriedGeneration;
+    private bool _hasCaughtUp;
+    private bool _hasKeptUp; // whether it has seen the index in use, without a backlog
 
     private enum Step
     {
@@ -86,12 +87,17 @@ internal sealed class IndexFiller(LocalIndex index, RaftStore store, RaftNode<lo
 
     private async Task<Step> StepAsync()
     {
+        if (!_hasCaughtUp)
+            await _engine.ReadAsync(CancellationToken.None).ConfigureAwait(false);
+
+        _hasCaughtUp = true;
         if (Inspect() is not { } stored)
             return await AddAsync().ConfigureAwait(false);
 
         if (stored.HasChangedSelector)
             return Step.AwaitChange;
 
+        _hasKeptUp |= stored is { IsFilled: true, DirtyRows: <= LocalIndex.MaxBacklog };
         bool retriesFailures = _retriedGeneration != stored.Generation;
         if (stored is { IsFilled: true, DirtyRows: 0 } && !retriesFailures)
         {
@@ -99,11 +105,12 @@ internal sealed class IndexFiller(LocalIndex index, RaftStore store, RaftNode<lo
             return Step.AwaitChange;
         }
 
-        if (stored is { IsFilled: true, DirtyRows: > MaxBacklog })
-            return await MarkAsync(stored.Generation, CatalogChange.MarkUnfilled).ConfigureAwait(false);
-
         if (stored.IsAnotherAtWork)
             return Step.StandBack;
+
+        // Unique writes wait for a burst, but not for all that has piled up while no build knew the index.
+        if (stored.IsFilled && !_hasKeptUp)
+            return await MarkAsync(stored.Generation, CatalogChange.MarkUnfilled).ConfigureAwait(false);
 
         // This build's selector may succeed where another's has thrown.
         IndexPart? part = !stored.IsFilled ? null : retriesFailures ? IndexPart.Failed : IndexPart.Dirty;
@@ -136,7 +143,8 @@ internal sealed class IndexFiller(LocalIndex index, RaftStore store, RaftNode<lo
         if (isFilled)
             return pass.Sent > 0 ? Step.Continue : Step.AwaitChange;
 
-        bool isComplete = pass.Uncovered == 0 && index.FindIn(_engine.Snapshot)?.DirtyRows <= MaxBacklog / 2;
+        bool isComplete =
+            pass.Uncovered == 0 && index.FindIn(_engine.Snapshot)?.DirtyRows <= LocalIndex.MaxBacklog / 2;
         return isComplete
             ? await MarkAsync(pass.Generation, CatalogChange.MarkFilled).ConfigureAwait(false) : Step.Continue;
     }
@@ -237,12 +245,13 @@ internal sealed class IndexFiller(LocalIndex index, RaftStore store, RaftNode<lo
                 .Select(entry => state.Find(index.Table, entry.Key)!)
             : state.Scan(new KeyRange(index.Table, pass.From));
         List<(StoreItem Row, IndexKey Key)> batch = [];
+        int maxRows = pass.Part is null ? MaxRowsPerFill : MaxRowsPerCleaning;
         long bytes = 0;
         foreach (StoreItem row in rows.Where(row => stored.KeyOf(row)?.IsKnown != true))
         {
             IndexKey key = index.KeyOf(row, out SerializationException? unreadable);
             bytes += BytesPerFill + (3L * (row.Key.Length + key.Text.Length));
-            if (batch.Count == MaxRowsPerCommit || (batch.Count > 0 && bytes > _maxBytesPerCommit))
+            if (batch.Count == maxRows || (batch.Count > 0 && bytes > _maxBytesPerCommit))
                 break;
 
             pass.OnRow(row, isCovered: stored.KeyOf(row) is not null, unreadable);

@@ -20,6 +20,7 @@ internal sealed class IndexView
     private ItemTree<ByIndexKey>? _overlay; // null until the first query
     private Dictionary<string, StoreItem>? _overlayByRow;
     private Dictionary<string, SerializationException>? _unreadable;
+    private object? _owner; // of the overlay's nodes
     private List<string>? _written; // since the overlay was last brought up to date
 
     public IndexView(LocalIndex index, RaftTransaction transaction, TransactionRecord? record)
@@ -31,7 +32,7 @@ internal sealed class IndexView
         StoredTable? table = _state.FindTable(index.Table);
         _slot = table?.SlotOf(index.Name) ?? -1;
         _stored = _slot < 0 ? null : table!.Indexes[_slot];
-        _access = index.AccessIn(_state, _stored);
+        _access = index.AccessIn(_state, _stored, transaction.HasWaited);
 
         // Only members that know catalogs can have loaded a state with one.
         if (record is { HasAllOperations: true } || table?.CatalogStamp is not (null or 0))
@@ -42,6 +43,8 @@ internal sealed class IndexView
     }
 
     public LocalIndex Index { get; }
+
+    private bool UsesStored => _stored is not null && _access != IndexAccess.WholeTable;
 
     public void OnWritten(string table, string key)
     {
@@ -96,8 +99,8 @@ internal sealed class IndexView
         if (_stored is null || selected is { Part: IndexPart.Keyed, Text: { } text } && text == entry.Table)
             return;
 
-        Index.Compare(_stored, entry.Key, IndexKey.Of(entry.Table), selected);
-        ThrowIfDifferent();
+        if (!Index.Compare(_stored, entry.Key, IndexKey.Of(entry.Table), selected))
+            ThrowIfDifferent();
     }
 
     private static StoreItem? Advance(IEnumerator<StoreItem> entries) => entries.MoveNext() ? entries.Current : null;
@@ -109,7 +112,7 @@ internal sealed class IndexView
     }
 
     private InvalidOperationException Await(Func<StoredIndex?, IndexAccess, bool> isUsable) =>
-        _transaction.Meet(Index.WaitUntil(isUsable));
+        _transaction.Meet(Index.WaitUntil(_stored, isUsable));
 
     private void EnsureUnique(string row, string key)
     {
@@ -128,17 +131,25 @@ internal sealed class IndexView
         if (_access == IndexAccess.Backlogged)
             throw Await(static (_, access) => access != IndexAccess.Backlogged);
 
-        bool hasOther = false;
-        foreach (StoreItem entry in Scan(IndexRange.OfKey(key), descending: false))
+        IndexRange range = IndexRange.OfKey(key);
+        if (!IsUnused(range) && Scan(range, descending: false).ToArray() is [_, ..] holders
+            && !Array.Exists(holders, holder => holder.Key == row))
         {
-            if (entry.Key == row)
-                return;
-
-            hasOther = true;
-        }
-
-        if (hasOther)
             throw Duplicate(key, rows => $"The row '{row}' would have the same key as {rows} in the unique {Index}.");
+        }
+    }
+
+    /// <summary>The usual outcome of a check, which needs no merge.</summary>
+    private bool IsUnused(IndexRange range)
+    {
+        UpdateOverlay();
+        if (range.HasAny(_overlay!) || (UsesStored && _stored!.HasAny(IndexPart.Keyed, range, _state.Time)))
+            return false;
+
+        if (UsesStored)
+            _record!.ScanIndex(Index.Table, _slot, IndexPart.Keyed, range);
+
+        return true;
     }
 
     private RaftDuplicateException Duplicate(string key, Func<string, string> describe)
@@ -150,24 +161,22 @@ internal sealed class IndexView
     private IEnumerable<StoreItem> Scan(IndexRange range, bool descending)
     {
         UpdateOverlay();
-        bool usesStored = _stored is not null && _access != IndexAccess.WholeTable;
         IEnumerable<StoreItem> stored =
-            usesStored ? _stored!.Scan(IndexPart.Keyed, range, _state.Time, descending) : [];
+            UsesStored ? _stored!.Scan(IndexPart.Keyed, range, _state.Time, descending) : [];
         if (_record is null && _overlay!.First is null)
             return stored;
 
-        IEnumerable<StoreItem> overlay = range.Scan(_overlay!, descending);
-        return Merge(stored, overlay, range, descending, isRecorded: usesStored);
+        _owner = null; // which leaves the overlay unchanged for this scan
+        return Merge(stored, range.Scan(_overlay!, descending), range, descending);
     }
 
     /// <summary>
     /// As in a scan of a table, the order is that from when the scan began, and the values are the current ones.
     /// </summary>
     private IEnumerable<StoreItem> Merge(
-        IEnumerable<StoreItem> stored, IEnumerable<StoreItem> overlay, IndexRange range, bool descending,
-        bool isRecorded)
+        IEnumerable<StoreItem> stored, IEnumerable<StoreItem> overlay, IndexRange range, bool descending)
     {
-        IndexRead? read = isRecorded ? _record?.ScanIndex(Index.Table, _slot, IndexPart.Keyed, range) : null;
+        IndexRead? read = UsesStored ? _record?.ScanIndex(Index.Table, _slot, IndexPart.Keyed, range) : null;
         ItemTree<ByKey> earlierWrites = _record?.FreezeWrites() ?? ItemTree<ByKey>.Empty;
         using IEnumerator<StoreItem> ofStored = stored.GetEnumerator();
         using IEnumerator<StoreItem> ofOverlay = overlay.GetEnumerator();
@@ -207,22 +216,17 @@ internal sealed class IndexView
 
     private void UpdateOverlay()
     {
-        if (_overlay is not null && _written is null)
-            return;
-
-        // A new owner leaves the overlay unchanged for scans that are under way.
-        object owner = new();
         if (_overlay is null)
         {
             _overlay = ItemTree<ByIndexKey>.Empty;
             foreach (StoreItem row in RowsWithoutEntries())
-                Place(row, owner);
+                Place(row);
         }
 
         for (int position = 0; position < _written?.Count; position++)
-            Place(_record!.FindWrite(Index.Table, _written[position])!, owner);
+            Place(_record!.FindWrite(Index.Table, _written[position])!);
 
-        _written = null;
+        _written?.Clear();
     }
 
     /// <summary>The function's writes come last, since they replace the others.</summary>
@@ -247,16 +251,16 @@ internal sealed class IndexView
         return rows;
     }
 
-    private void Place(StoreItem row, object owner)
+    private void Place(StoreItem row)
     {
         _unreadable?.Remove(row.Key);
         if (_overlayByRow?.Remove(row.Key, out StoreItem? former) == true)
-            _overlay = _overlay!.Remove(ByIndexKey.Of(former!), owner, out _);
+            _overlay = _overlay!.Remove(ByIndexKey.Of(former!), _owner ??= new(), out _);
 
         if (EntryOf(row) is not { } entry)
             return;
 
-        _overlay = _overlay!.Set(entry, owner, out _);
+        _overlay = _overlay!.Set(entry, _owner ??= new(), out _);
         (_overlayByRow ??= [])[row.Key] = entry;
     }
 

@@ -28,6 +28,9 @@ internal sealed class LocalIndex(string table, IIndexDefinition definition, Know
     /// <summary>The rows without a key for which a transaction runs the selector itself.</summary>
     public const int MaxUnindexedRows = 1000;
 
+    /// <summary>The same for a transaction that has waited, since the other build may never pause.</summary>
+    public const int MaxBacklog = 20_000;
+
     private const int SampleSize = 32;
 
     private volatile Finding? _difference;
@@ -52,6 +55,9 @@ internal sealed class LocalIndex(string table, IIndexDefinition definition, Know
 
     /// <summary>Whether all members can store an index.</summary>
     public bool CanBeAdded => tables.Node?.Member.Protocol.Required >= NodeCodec.BoundedStoreProtocol;
+
+    /// <summary>The latest finding that the selector differs from a stored key; null if there is none.</summary>
+    public object? Difference => _difference;
 
     public override string ToString() => $"index '{Name}' of the table '{table}'";
 
@@ -80,12 +86,13 @@ internal sealed class LocalIndex(string table, IIndexDefinition definition, Know
     public StoredIndex? FindIn(StoreState state) =>
         state.FindTable(table) is { } stored && stored.SlotOf(Name) is >= 0 and int slot ? stored.Indexes[slot] : null;
 
-    public IndexAccess AccessIn(StoreState state, StoredIndex? stored)
+    public IndexAccess AccessIn(StoreState state, StoredIndex? stored, bool hasWaited = false)
     {
         // Without a node, nobody would end a wait.
         long limit = tables.Node is null ? long.MaxValue : MaxUnindexedRows;
+        long dirtyLimit = hasWaited ? Math.Max(limit, MaxBacklog) : limit;
         if (stored is { IsFilled: true })
-            return stored.DirtyRows <= limit ? IndexAccess.Merged : IndexAccess.Backlogged;
+            return stored.DirtyRows <= dirtyLimit ? IndexAccess.Merged : IndexAccess.Backlogged;
 
         return state.Count(table) <= limit ? IndexAccess.WholeTable : IndexAccess.Unfilled;
     }
@@ -119,24 +126,32 @@ internal sealed class LocalIndex(string table, IIndexDefinition definition, Know
         return _difference is { } found && found.Generation == stored.Generation ? found.Message : null;
     }
 
-    /// <summary>Runs the selector for a row, and compares the result with the row's stored key.</summary>
-    public void Check(StoredIndex stored, StoreItem row)
+    /// <summary>Runs the selector for a row. Returns whether the result agrees with the row's stored key.</summary>
+    public bool Check(StoredIndex stored, StoreItem row) =>
+        stored.KeyOf(row) is not { IsKnown: true } key || Compare(stored, row.Key, key, KeyOf(row, out _));
+
+    /// <summary>Called when all rows have agreed with the selector, in a check that began after a finding.</summary>
+    public void Forget(object finding)
     {
-        if (stored.KeyOf(row) is { IsKnown: true } key)
-            Compare(stored, row.Key, key, KeyOf(row, out _));
+        if (ReferenceEquals(Interlocked.CompareExchange(ref _difference, null, (Finding)finding), finding))
+            tables.Store?.Engine.IndexesChanged.Notify();
     }
 
     /// <summary>A failure is no difference, so that a selector which has thrown can be mended under its name.</summary>
-    public void Compare(StoredIndex stored, string row, IndexKey storedKey, IndexKey selected)
+    public bool Compare(StoredIndex stored, string row, IndexKey storedKey, IndexKey selected)
     {
         if (!selected.IsKnown || selected.IsSameAs(storedKey))
-            return;
+            return true;
 
+        bool isNew = _difference is null;
         _difference = new Finding(
             stored.Generation,
             $"The selector of the {this} gives the row '{row}' another key than the stored one. If you have changed "
-            + "it, give the index a new name. A selector must depend on the value alone.");
-        tables.Store?.Engine.IndexesChanged.Notify();
+            + "it, give the index a new name. Otherwise make it depend on the value alone, or remove the row.");
+        if (isNew)
+            tables.Store?.Engine.IndexesChanged.Notify();
+
+        return false;
     }
 
     /// <summary>What the health check says; null if all is well.</summary>
@@ -156,17 +171,24 @@ internal sealed class LocalIndex(string table, IIndexDefinition definition, Know
     }
 
     /// <summary>The wait of a transaction that cannot use the index yet.</summary>
-    /// <param name="isUsable">Whether the transaction could, with the access that a state gives.</param>
-    public Obstacle WaitUntil(Func<StoredIndex?, IndexAccess, bool> isUsable) => new(
-        state =>
+    /// <param name="met">The index as the transaction has seen it.</param>
+    /// <param name="isUsable">Whether the transaction could use it, with the access that a state gives.</param>
+    public Obstacle WaitUntil(StoredIndex? met, Func<StoredIndex?, IndexAccess, bool> isUsable)
+    {
+        // Once the cleaning has got through as many rows as were dirty, it is no use to wait for fewer.
+        long patience = met?.LatestFill.Rows + met?.DirtyRows ?? long.MaxValue;
+        return new Obstacle(HasGone, () => $"the {this} could not be used, because it {DescribeWait()}");
+
+        bool HasGone(StoreState state)
         {
             StoredIndex? stored = FindIn(state);
             if (stored is null)
                 Want();
 
-            return isUsable(stored, AccessIn(state, stored)) || FindDifference(state, stored) is not null;
-        },
-        () => $"the {this} could not be used, because it {DescribeWait()}");
+            IndexAccess access = AccessIn(state, stored, hasWaited: stored?.LatestFill.Rows >= patience);
+            return isUsable(stored, access) || FindDifference(state, stored) is not null;
+        }
+    }
 
     /// <inheritdoc cref="RaftStore.FillIndexesAsync" path="/exception"/>
     public async Task FillAsync(CancellationToken cancellation)
@@ -175,7 +197,7 @@ internal sealed class LocalIndex(string table, IIndexDefinition definition, Know
         if (!CanBeAdded && engine.Node.Options.AllowDowngrade && FindIn(engine.Snapshot) is null)
             throw new InvalidOperationException($"The {this} {DescribeWait()}.");
 
-        await WaitUntil(static (_, access) => access == IndexAccess.Merged)
+        await WaitUntil(met: null, static (_, access) => access == IndexAccess.Merged)
             .WaitAsync(engine, elapsed: null, cancellation).ConfigureAwait(false);
         StoreState state = engine.Snapshot;
         if (FindDifference(state, FindIn(state)) is { } difference)
@@ -199,7 +221,7 @@ internal sealed class LocalIndex(string table, IIndexDefinition definition, Know
         IEnumerable<StoreItem> ends =
             state.Scan(all).Take(SampleSize).Concat(state.Scan(all, descending: true).Take(SampleSize));
         foreach (StoreItem row in keyed.Concat(ends))
-            Check(stored, row);
+            _ = Check(stored, row);
 
         Volatile.Write(ref _sampledGeneration, stored.Generation);
     }

@@ -65,6 +65,9 @@ internal readonly record struct IndexRange(ByIndexKey From, ByIndexKey? To)
     public bool Contains(StoreItem entry) =>
         From.CompareTo(entry) <= 0 && (To is not { } to || to.CompareTo(entry) > 0);
 
+    public bool HasAny(ItemTree<ByIndexKey> entries, long time = 0) =>
+        entries.FirstFrom(From, time) is { } first && Contains(first);
+
     /// <summary>The entries of a tree that lie in this range, and have not expired by a time.</summary>
     public IEnumerable<StoreItem> Scan(ItemTree<ByIndexKey> entries, bool descending, long time = 0) =>
         entries.First is null ? [] : Enumerate(entries, descending, time);

@@ -70,6 +70,15 @@ internal sealed class ItemTree<TOrder>
         }
     }
 
+    /// <summary>The first item that <see cref="From"/> would give, if any.</summary>
+    public StoreItem? FirstFrom(TOrder position, long time)
+    {
+        ItemTree<TOrder> leaf = LeafFor(position, time, out StoreItem? next) ?? Empty;
+        int index = leaf.CountBefore(position);
+        StoreItem? first = index < leaf._count ? leaf._items[index] : next;
+        return first?.LivesUntil <= time ? From(position, time).FirstOrDefault() : first;
+    }
+
     /// <summary>The items before a position that have not expired by a time, in descending order.</summary>
     public IEnumerable<StoreItem> Before(TOrder position, long time = 0)
     {

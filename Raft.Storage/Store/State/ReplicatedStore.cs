@@ -166,7 +166,8 @@ internal sealed class ReplicatedStore
             long before = table?.CostOf(State.FindEvenIfExpired(writes.Table, writes.Key)) ?? 0;
             long after = CostAfter(writes, table, before);
             bool isSmall = Limit.IsSmall(table);
-            bool expires = writes is { Kind: Operation.Set, Lifetime: not 0, Table: not StoreItem.RequestTable };
+            bool expires = writes is { Kind: Operation.Set, Lifetime: not (0 or OperationReader.SameExpiry) }
+                && writes.Table != StoreItem.RequestTable;
             growth = growth.With(before, after, isSmall, isLease: isSmall && expires);
         }
         while (writes.MoveNext());

@@ -102,8 +102,8 @@ internal sealed class StoreState
         Operation.Scan => AreUnchanged(Scan(read.Range), read.Count, read.Stamp),
         Operation.Count => Count(read.Table) == read.Stamp,
         Operation.ReadCatalog => (FindTable(read.Table)?.CatalogStamp ?? 0) == read.Stamp,
-        _ => FindTable(read.Table) is { } table && read.Slot < table.Indexes.Length
-            && AreUnchanged(table.Indexes[read.Slot].Scan(read.Part, read.Entries, Time), read.Count, read.Stamp),
+        _ => FindTable(read.Table)?.Indexes is { } indexes && read.Slot < indexes.Length
+            && IsUnchanged(indexes[read.Slot], read),
     };
 
     /// <summary>
@@ -183,6 +183,10 @@ internal sealed class StoreState
 
         return count == 0 && fingerprints == 0;
     }
+
+    private bool IsUnchanged(StoredIndex index, in OperationReader scan) => scan.Count == 0
+        ? !index.HasAny(scan.Part, scan.Entries, Time)
+        : AreUnchanged(index.Scan(scan.Part, scan.Entries, Time), scan.Count, scan.Stamp);
 
     private StoredTable Own(string name)
     {

@@ -84,6 +84,9 @@ internal sealed class StoredIndex(string name, long generation, int id)
     /// </summary>
     public (long Session, long Rows) LatestFill { get; set; }
 
+    /// <summary>Rises when a row's key changes. This only spares a needless audit, so no snapshot has it.</summary>
+    public long Changes { get; private set; }
+
     public StoredIndex Copy() => (StoredIndex)MemberwiseClone();
 
     /// <summary>Null if the index does not cover the row.</summary>
@@ -101,6 +104,8 @@ internal sealed class StoredIndex(string name, long generation, int id)
     /// <summary>The entries of a part that have not expired by a time. Only those of keyed rows have a key.</summary>
     public IEnumerable<StoreItem> Scan(IndexPart part, IndexRange range, long time, bool descending = false) =>
         range.Scan(PartOf(part).Entries, descending, time);
+
+    public bool HasAny(IndexPart part, IndexRange range, long time) => range.HasAny(PartOf(part).Entries, time);
 
     /// <summary>Moves a row's entry. Returns whether that has changed which rows are dirty.</summary>
     public bool Replace(StoreItem? former, StoreItem? row, object owner)
@@ -120,6 +125,7 @@ internal sealed class StoredIndex(string name, long generation, int id)
             part = new(part.Entries.Set(EntryOf(row!, added.Text), owner, out _), part.Count + (stays ? 0 : 1));
         }
 
+        Changes += stays ? 0 : 1;
         Bytes += (after?.Cost ?? 0) - (before?.Cost ?? 0);
         return before?.Part == IndexPart.Dirty || after?.Part == IndexPart.Dirty;
     }
