@@ -297,7 +297,7 @@ internal sealed class ItemTree<TOrder>
     {
         if (item?.LivesUntil >= _livesUntil)
             _livesUntil = item.LivesUntil;
-        else if (former?.LivesUntil == _livesUntil)
+        else if (TOrder.SkipsExpired && former?.LivesUntil == _livesUntil)
             LowerLivesUntil();
     }
 

@@ -51,6 +51,9 @@ internal sealed record StoreItem(
 internal interface IItemOrder<TSelf>
     where TSelf : struct, IItemOrder<TSelf>
 {
+    /// <summary>Whether scans in this order skip expired items. If not, a removal spares the upkeep for that.</summary>
+    static virtual bool SkipsExpired => true;
+
     static abstract TSelf Of(StoreItem item);
 
     int CompareTo(StoreItem item);
@@ -91,6 +94,8 @@ internal readonly record struct ByKey(string Table, string Key) : IItemOrder<ByK
 /// <summary>Orders changes as they happened.</summary>
 internal readonly record struct ByVersion(long Version) : IItemOrder<ByVersion>
 {
+    public static bool SkipsExpired => false;
+
     public static ByVersion Of(StoreItem item) => new(item.Version);
 
     public int CompareTo(StoreItem item) => Version.CompareTo(item.Version);
@@ -103,6 +108,8 @@ internal readonly record struct ByVersion(long Version) : IItemOrder<ByVersion>
 /// <summary>Orders items as they expire.</summary>
 internal readonly record struct ByExpiry(long ExpiresAt, ByKey Key) : IItemOrder<ByExpiry>
 {
+    public static bool SkipsExpired => false;
+
     public static ByExpiry Of(StoreItem item) => new(item.ExpiresAt, ByKey.Of(item));
 
     public int CompareTo(StoreItem item) =>
