@@ -65,6 +65,23 @@ internal sealed class LeftSourceTests : FollowingSimulation
         Assert.That(Describe(sentinel), Does.StartWith("slave 0"));
     }
 
+    [TestCase("SET stray 1")]
+    [TestCase("SLAVEOF NO ONE")]
+    public void ARestartedNode_ThatHasMissedAFence_DoesNotBreakIt(string line)
+    {
+        Cluster[2].Crash();
+        Cluster[1].Connect().Pipeline("CONFIG SET replica-priority 0", "REPLICAOF migrate-abort 0");
+        Cluster[2].Start();
+        Cluster.RunUntil(() => Cluster[2].IsLoaded);
+        SimulatedClient client = Cluster[2].Connect();
+
+        client.Pipeline("CLIENT SETNAME sentinel-0a1b2c3d-cmd", "MULTI", line, "EXEC");
+
+        Cluster.Converge();
+        Assert.That(Cluster[1].Call("EXISTS stray"), Is.EqualTo("0"));
+        Assert.That(Cluster[1].Call("SET late 1"), Does.StartWith("-READONLY"));
+    }
+
     [Test]
     public void OnlyTheSentinelsOwnMaster_MakesTheClusterEligible_ByFollowingIt()
     {

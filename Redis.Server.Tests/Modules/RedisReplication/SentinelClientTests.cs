@@ -51,6 +51,57 @@ internal sealed class SentinelClientTests() : FreshSimulation(Standalone)
     }
 
     [Test]
+    public void BehindNat_ASentinelSeesOnlyAnnouncedAddresses([Values("member", "no")] string standalone)
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Options = $"--raft.standalone {standalone}" });
+        foreach (SimulatedNode node in Cluster.Nodes)
+            node.Call($"CONFIG SET replica-announce-ip 10.0.0.10{node.Id} replica-announce-port 700{node.Id}");
+
+        SimulatedClient[] sentinels = Sentinels(master: null);
+        Assert.That(Views(sentinels).First(), Is.EqualTo("master"));
+        Cluster.RunFor(100);
+
+        Assert.That(Views(sentinels), Is.EqualTo(["master 102 103", "slave 101", "slave 101"]));
+        Assert.That(sentinels[0].Call("INFO"), Does.Contain("ip=10.0.0.102,port=7002,"));
+        Assert.That(sentinels[1].Call("INFO"), Does.Contain("master_port:7001\r\n"));
+        Assert.That(Cluster[1].Connect().Call("INFO replication"), Does.Not.Contain("10.0.0.10"));
+    }
+
+    [Test]
+    public void AMember_IsRecognizedByTheAddressThatItAnnouncesNow()
+    {
+        SimulatedClient[] sentinels = Sentinels(master: 2);
+        Assert.That(Views(sentinels), Is.EqualTo(["slave 2", "master 1 3", "slave 2"]));
+        Cluster[2].Call("CONFIG SET replica-announce-ip 10.0.0.102");
+
+        foreach (SimulatedClient sentinel in sentinels)
+            Hello(sentinel, master: 102);
+
+        Poll("the new address", () => Views(sentinels).SequenceEqual(["slave 102", "master 1 3", "slave 102"]));
+        Assert.That(sentinels[2].Call("SLAVEOF 10.0.0.102 6379"), Does.StartWith(OnlyOperators));
+        Assert.That(Cluster[3].Warnings, Has.None.Contains("Sentinel"));
+    }
+
+    [Test]
+    public void AFencedCluster_ReplacesNoDataOfAnotherHistory([Values(1, 2)] int node)
+    {
+        string foreign = new('f', 40);
+        string own = Sync(foreign).Split(' ')[1];
+
+        Assert.That(Cluster[1].Call("REPLICAOF migrate-back 0"), Is.EqualTo("OK"));
+
+        Assert.That(Sync(foreign), Does.StartWith("-NOMASTERLINK"));
+        Assert.That(Sync(own), Does.StartWith("FULLRESYNC"));
+        Assert.That(Sync("?"), Does.StartWith("FULLRESYNC"));
+
+        string Sync(string id)
+        {
+            using SimulatedClient replica = Cluster[node].Connect();
+            return replica.Call($"PSYNC {id} 1");
+        }
+    }
+
+    [Test]
     public void AnElection_ChangesNothingForASentinel_WhileItsMasterServes()
     {
         SimulatedClient[] sentinels = Sentinels(master: 1);

@@ -27,18 +27,24 @@ internal sealed class ReplicationInfo(CommandContext context, IGroupView group, 
         Affinity.Require(ThreadRole.Apply);
         RaftStatus? status = group.Status;
         ReplicationOffsets offsets = OffsetsOf(status);
-        string? master = asFollower ? LeaderOf(status) : null;
-        IEnumerable<ReplicaStatus> members = Followers(status, offsets, asStandalone);
+        Func<int, string, string?> announce = Unchanged;
+        if (client?.Sentinel is not null && hooks.ExternalReplication is { } external)
+        {
+            external.RefreshAnnouncedForms();
+            announce = external.AnnouncedFormOf;
+        }
+
+        string? master = asFollower ? LeaderOf(status, announce) : null;
+        IEnumerable<ReplicaStatus> members = Followers(status, offsets, asStandalone, announce);
         (string Host, int Port)? left = null;
         if (client is { Sentinel: { } sentinel } && !context.State.IsReplica)
         {
-            string ownAddress = hooks.ExternalReplication?.AnnouncedFormOf(client.LocalAddress) ?? client.LocalAddress;
-            SentinelView view = new(group, role, sentinel, ownAddress);
+            SentinelView view = new(group, role, sentinel, client.LocalAddress, announce);
             left = view.HasChosenMember ? null : FindLeftUpstream(sentinel);
             if (role.HidesFollowers)
             {
                 master = view.FindMaster();
-                members = master is null ? view.LiveMembers.Select(member => Describe(member, status, offsets)) : [];
+                members = master is null ? DescribeLiveMembers(view, status, offsets) : [];
             }
         }
 
@@ -75,7 +81,7 @@ internal sealed class ReplicationInfo(CommandContext context, IGroupView group, 
         ReplicationOffsets offsets = OffsetsOf(status);
         if (asFollower)
         {
-            (string host, int port) = HostPort.Parse(LeaderOf(status));
+            (string host, int port) = HostPort.Parse(LeaderOf(status, Unchanged));
             bool hasLeader = status is { Leader: not 0 };
             string state = !hasLeader ? "connect"
                 : nodeStatus.State == NodeState.Loading ? "sync"
@@ -89,7 +95,7 @@ internal sealed class ReplicationInfo(CommandContext context, IGroupView group, 
 
         ReplicaStatus[] replicas =
         [
-            .. Followers(status, offsets, asStandalone),
+            .. Followers(status, offsets, asStandalone, Unchanged),
             .. hooks.ExternalReplication?.Replicas.Where(replica => replica.State == Online) ?? [],
         ];
         reply.ArrayHeader(3);
@@ -176,22 +182,35 @@ internal sealed class ReplicationInfo(CommandContext context, IGroupView group, 
             group.Statistics.LogBytes,
             IndexToOffset: static index => index);
 
-    private static string LeaderOf(RaftStatus? status) => status?.Configuration.Find(status.Leader)?.Address ?? "";
+    /// <summary>Only Sentinels are given the addresses that the members announce.</summary>
+    private static string Unchanged(int node, string address) => address;
 
-    /// <summary>A live member, for a Sentinel. Only the leader knows its progress, which Sentinels ignore.</summary>
-    private ReplicaStatus Describe(Member member, RaftStatus? status, ReplicationOffsets offsets)
+    private static string LeaderOf(RaftStatus? status, Func<int, string, string?> announce) =>
+        status?.Configuration.Find(status.Leader) is { } leader
+            ? announce(leader.Id, leader.Address) ?? leader.Address : "";
+
+    /// <summary>For a Sentinel. Only the leader knows the members' progress, which Sentinels ignore.</summary>
+    private static IEnumerable<ReplicaStatus> DescribeLiveMembers(
+        SentinelView view, RaftStatus? status, ReplicationOffsets offsets)
     {
-        (string host, int port) = HostPort.Parse(group.NumericAddressOf(member));
-        IEnumerable<PeerStatus> progress = status?.Peers.Where(peer => peer.Id == member.Id) ?? [];
-        long offset = progress.Select(peer => offsets.IndexToOffset(peer.Match)).FirstOrDefault();
-        return new ReplicaStatus(host, port, Online, offset, Lag: 0);
+        foreach (Member member in view.LiveMembers)
+        {
+            if (view.AddressOf(member) is not { } address)
+                continue;
+
+            (string host, int port) = HostPort.Parse(address);
+            IEnumerable<PeerStatus> progress = status?.Peers.Where(peer => peer.Id == member.Id) ?? [];
+            long offset = progress.Select(peer => offsets.IndexToOffset(peer.Match)).FirstOrDefault();
+            yield return new ReplicaStatus(host, port, Online, offset, Lag: 0);
+        }
     }
 
     /// <summary>
     /// The followers that are connected and responding. Client libraries pass the number of replicas to WAIT, so a dead
     /// member must not count.
     /// </summary>
-    private IEnumerable<ReplicaStatus> Followers(RaftStatus? status, ReplicationOffsets offsets, bool asStandalone)
+    private IEnumerable<ReplicaStatus> Followers(
+        RaftStatus? status, ReplicationOffsets offsets, bool asStandalone, Func<int, string, string?> announce)
     {
         // Standalone followers report themselves as masters, so no client may be sent to them as replicas.
         if (asStandalone || role.HidesFollowers)
@@ -199,10 +218,11 @@ internal sealed class ReplicationInfo(CommandContext context, IGroupView group, 
 
         foreach (PeerStatus peer in status?.Peers ?? [])
         {
-            if (!group.IsConnected(peer.Id) || group.IsSilent(peer.Id))
+            bool isLive = group.IsConnected(peer.Id) && !group.IsSilent(peer.Id);
+            if (!isLive || announce(peer.Id, peer.Address) is not { } address)
                 continue;
 
-            (string host, int port) = HostPort.Parse(peer.Address);
+            (string host, int port) = HostPort.Parse(address);
             yield return new ReplicaStatus(host, port, peer.SnapshotSize is null ? Online : "send_bulk",
                 offsets.IndexToOffset(peer.Match), (long)peer.Silence.TotalSeconds);
         }

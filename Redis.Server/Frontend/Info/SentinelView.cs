@@ -13,7 +13,8 @@ namespace Redis.Server.Frontend.Info;
 /// the leader. If the Raft roles were shown, each election would make the Sentinel take its master for down. It would
 /// then promote some replica, even a plain Redis, or name no master at all if none may be promoted.
 /// </remarks>
-internal sealed class SentinelView(IGroupView group, ReportedRole role, SentinelClient sentinel, string localAddress)
+internal sealed class SentinelView(IGroupView group, ReportedRole role, SentinelClient sentinel, string localAddress,
+    Func<int, string, string?> announce)
 {
     private readonly GroupMembers _members = group.Members;
 
@@ -23,7 +24,10 @@ internal sealed class SentinelView(IGroupView group, ReportedRole role, Sentinel
 
     /// <summary>Whether the Sentinel takes any member for the master, or has just promoted this one.</summary>
     public bool HasChosenMember => sentinel.HasPromotedNode || IsOwnAddress(sentinel.Master)
-        || _members.LeaderFirst.Any(member => group.IsAddressOf(member, sentinel.Master));
+        || _members.LeaderFirst.Any(member => IsAddressOf(member, sentinel.Master));
+
+    /// <summary>The host:port by which the Sentinel shall know a member; null until that is known.</summary>
+    public string? AddressOf(Member member) => announce(member.Id, group.NumericAddressOf(member));
 
     /// <summary>
     /// The host:port whose replica this node claims to be; empty if it knows no leader, and null if it is the master.
@@ -35,15 +39,19 @@ internal sealed class SentinelView(IGroupView group, ReportedRole role, Sentinel
         if (isChosen && role.ServesWrites)
             return null;
 
-        if (!isChosen && LiveMembers.Any(member => group.IsAddressOf(member, named)))
+        if (!isChosen && LiveMembers.Any(member => IsAddressOf(member, named)))
             return named;
 
         // The Sentinel has chosen no member that can serve, so it gets the Raft roles.
         if (!group.IsFollower)
             return null;
-        return _members.Leader is { } leader ? group.NumericAddressOf(leader) : "";
+        return _members.Leader is { } leader ? AddressOf(leader) ?? group.NumericAddressOf(leader) : "";
     }
 
-    private bool IsOwnAddress(string address) => HostPort.AreSame(address, localAddress)
-        || _members.LeaderFirst.Any(member => member.Id == _members.Self && group.IsAddressOf(member, address));
+    private bool IsAddressOf(Member member, string address) => group.IsAddressOf(member, address)
+        || (AddressOf(member) is { } announced && HostPort.AreSame(announced, address));
+
+    private bool IsOwnAddress(string address) =>
+        HostPort.AreSame(address, announce(group.Self.NodeId, localAddress) ?? localAddress)
+        || _members.LeaderFirst.Any(member => member.Id == _members.Self && IsAddressOf(member, address));
 }

@@ -28,14 +28,14 @@ internal sealed class ReplicationOptions(OptionTable table)
     public bool UsesTls => _usesTls.Value;
 
     private readonly TextOption _announcedHost = table.Add(new TextOption("replica-announce-ip", "", None,
-        "Host at which the Redis that the cluster follows reaches this node; empty: that of the connection.")
+        "Host at which a followed Redis and its Sentinels reach this node; empty: that of the connection.")
     { Alias = "slave-announce-ip" });
 
     public string AnnouncedHost => _announcedHost.Value;
 
     private readonly IntegerOption _announcedPort = table.Add(new IntegerOption(
         "replica-announce-port", 0, 0, 65535, "", None,
-        "Port at which the Redis that the cluster follows reaches this node; 0: the node's own.")
+        "Port at which a followed Redis and its Sentinels reach this node; 0: the node's own.")
     { Alias = "slave-announce-port" });
 
     public int AnnouncedPort => (int)_announcedPort.Value;

@@ -17,6 +17,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     private readonly PromotionState _promotion;
     private readonly SourceConnector _connector;
     private readonly Replicas _replicas;
+    private readonly AnnouncedMembers _announced;
 
     public ReplicationService(ModuleContext node)
     {
@@ -32,11 +33,13 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
             (address, cancellation) => node.Tls.DialRedisAsync(
                 address, options.Replication.Timeout, options.Replication.UsesTls, cancellation),
             node.Loggers.CreateRaftLogger<SourceConnector>());
+        _announced = new AnnouncedMembers(_group, node.NodeClient, _options);
         ReplicaOfFilter filter =
-            new(_group, _state, node.NodeClient, options, node.Loggers.CreateLogger<ReplicationService>());
+            new(_group, _state, _announced, node.NodeClient, options, node.Loggers.CreateLogger<ReplicationService>());
         node.Hooks.CheckRequest = filter.Refusal;
         node.Hooks.ExternalReplication = this;
         node.Hooks.NodeSubcommands["replicas"] = RenewFeed;
+        node.Hooks.NodeSubcommands[AnnouncedMembers.Subcommand] = (_, _, reply) => _announced.Reply(reply);
         node.Hooks.InfoRows.Add("raft_clients", WriteSourceStatus);
         node.Hooks.InfoRows.Add("raft_clients", WritePromotion);
         node.Health.RegisterMeasurement(Conditions.SourceLost, MeasureSource);
@@ -70,8 +73,9 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
 
     public long StreamEnd => _replicas.Backlog.End;
 
-    public string AnnouncedFormOf(string localAddress) =>
-        AnnouncedAddress.Of(localAddress, _options.AnnouncedHost, _options.AnnouncedPort);
+    public string? AnnouncedFormOf(int node, string address) => _announced.FormOf(node, address);
+
+    public void RefreshAnnouncedForms() => _announced.Refresh();
 
     public IReadOnlyList<string> FindReplicasBehind(long offset) =>
     [

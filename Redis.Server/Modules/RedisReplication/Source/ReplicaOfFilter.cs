@@ -9,8 +9,8 @@ namespace Redis.Server.Modules.RedisReplication;
 /// cluster at another master, because that would replace the cluster's data. Nobody may point the cluster at one of its
 /// own members.
 /// </remarks>
-internal sealed class ReplicaOfFilter(
-    IGroupView group, SourceState state, NodeClient nodes, ServerOptions options, ILogger logger)
+internal sealed class ReplicaOfFilter(IGroupView group, SourceState state, AnnouncedMembers announced,
+    NodeClient nodes, ServerOptions options, ILogger logger)
 {
     // In milliseconds. Sentinels retry every ten seconds, so the warning is limited to once an hour.
     private const long WarningInterval = 3600_000;
@@ -51,7 +51,9 @@ internal sealed class ReplicaOfFilter(
 
         sentinel.OnPromotion();
         RequestLeadership();
-        return null;
+
+        // The priority may be outdated, and the entry would lift a fence. A cluster that is a master needs no entry.
+        return group.IsReplayingLog ? "-LOADING the replica-priority is not known yet\r\n"u8.ToArray() : null;
     }
 
     private byte[] RefuseSentinel(ClientConnection client, string master)
@@ -98,7 +100,7 @@ internal sealed class ReplicaOfFilter(
     /// </summary>
     private bool IsMember(string address)
     {
-        if (group.Members.LeaderFirst.Any(member => group.IsAddressOf(member, address)))
+        if (group.Members.LeaderFirst.Any(member => announced.IsAddressOf(member, address)))
             return true;
         if (!HostPort.TryParse(address, out string host, out int port) || !LocalAddresses.IsLoopback(host))
             return false;

@@ -70,8 +70,14 @@ internal interface IExternalReplication
     /// </summary>
     (string Host, int Port, bool HasWrites)? FormerUpstream { get; }
 
-    /// <summary>An address of this node, with replica-announce-ip and replica-announce-port applied.</summary>
-    string AnnouncedFormOf(string localAddress);
+    /// <summary>
+    /// An address of a member, with its replica-announce-ip and replica-announce-port applied. Null while these are
+    /// unknown, but probably set.
+    /// </summary>
+    string? AnnouncedFormOf(int node, string address);
+
+    /// <summary>Keeps <see cref="AnnouncedFormOf"/> up to date. Each INFO of a Sentinel calls it.</summary>
+    void RefreshAnnouncedForms();
 
     /// <summary>Writes the reply to ROLE, if the cluster replicates from another server.</summary>
     bool TryWriteUpstreamRole(RespWriter reply);
