@@ -52,13 +52,13 @@ internal sealed class MigrationCheckTests
     [Test]
     public void WhatNewerReleasesHave_IsNamed_OnlyIfItIsUsed()
     {
-        RaftInfo used = Info("hash_templates:2 blessed_keys:1 cmdstat_zmove:calls=1 cmdstat_sexpire:calls=1 "
+        RaftInfo used = Info("hash_templates:2 cmdstat_zmove:calls=1 cmdstat_sexpire:calls=1 "
             + "cmdstat_bless|set:calls=1 cmdstat_phset:calls=1");
         Assert.That(SourceChecks.LackingCommands(used, Commands),
             Is.EqualTo(["bless|set", "phset", "sexpire", "zmove"]));
         Assert.That(string.Join(' ', SourceChecks.LackingFeatures(used, makesBitmaps: true)),
-            Does.Match("templates.*BLESS.*bitmaps"));
-        Assert.That(SourceChecks.LackingFeatures(Info("hash_templates:0 blessed_keys:0"), false), Is.Empty);
+            Does.Match("templates.*bitmaps"));
+        Assert.That(SourceChecks.LackingFeatures(Info("hash_templates:0"), false), Is.Empty);
     }
 
     [TestCase("maxmemory:0 used_memory:900", false)]

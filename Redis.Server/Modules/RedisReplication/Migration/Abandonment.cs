@@ -6,9 +6,6 @@ namespace Redis.Server.Modules.RedisReplication.Migration;
 /// </summary>
 internal sealed class Abandonment(MigrationSite site)
 {
-    // A master with port 0 is never dialed, so it only keeps the cluster read-only.
-    private const string NoMaster = "migrate-abort:0";
-
     private static readonly TimeSpan DisconnectTimeout = TimeSpan.FromSeconds(15);
 
     private TargetCluster Cluster => site.Cluster;
@@ -45,17 +42,18 @@ internal sealed class Abandonment(MigrationSite site)
 
         site.Report($"the migration is aborted, and {site.Source} is the master. The cluster keeps an outdated copy, "
             + "which migrate --replace deletes");
-        if (Cluster.Refresh().Master == NoMaster)
+        if (Fence.IsOfAbortIn(Cluster.Refresh()))
             site.Report("the copy is read-only. To test with it, restart your applications, and send REPLICAOF NO ONE");
     }
 
     /// <summary>A client of the Sentinels may remember the nodes, and write to one that says it is a master.</summary>
     private void StopFollowing(Survey survey)
     {
-        if (site.Sentinels is null && survey.Leader.Master != NoMaster)
+        bool isUnused = survey.Leader.IsReplica || survey.Leader.Field("raft_promoted_writes") == "0";
+        if (site.Sentinels is null && !Fence.IsOfAbortIn(survey.Leader))
             Cluster.Require("REPLICAOF", "NO", "ONE");
-        else if (survey.Leader.IsReplica)
-            Cluster.Require(["REPLICAOF", .. NoMaster.Split(':')]);
+        else if (isUnused)
+            Cluster.Require(Fence.RequestOfAbort);
     }
 
     private void Check(Survey survey)
@@ -69,7 +67,7 @@ internal sealed class Abandonment(MigrationSite site)
 
         // After a failover among the old servers, the cluster still follows their former master.
         bool followsStranger = survey is { Leader.IsReplica: true, Stage: MigrationStage.Occupied }
-            && survey.Leader.Master != NoMaster
+            && !Fence.IsOfAbortIn(survey.Leader)
             && !survey.OldReplicas(site).Any(one => RemoteServer.AreSame(one.Address, survey.Leader.Master));
         if (followsStranger)
             throw new IOException($"the cluster follows {survey.Leader.Master}, and not {site.Source}");

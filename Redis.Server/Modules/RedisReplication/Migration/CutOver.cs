@@ -51,6 +51,7 @@ internal sealed class CutOver(MigrationSite site, DataCopy copy)
         if (SourceChecks.FindLimitBelow(survey.Leader, survey.Leader.Number("used_memory")) is { } limit)
             throw new IOException(limit);
 
+        // It may have been down during the checks.
         if (!survey.Leader.Fields.ContainsKey(InfoFields.SourceId))
             throw new IOException("the leader could not void its promotion: upgrade the nodes to this release");
 

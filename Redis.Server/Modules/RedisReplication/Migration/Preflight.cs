@@ -92,12 +92,16 @@ internal sealed class Preflight(MigrationSite site, Survey survey)
                 + "upgrade all nodes, and lift any limit of the version (docs/upgrades.md)");
         }
 
+        if (Cluster.FindOutdatedNodes() is { } outdated)
+            Problem(outdated);
+
         if (Cluster.CountGroups() > 1)
             Problem("the cluster has several groups. Migrate into one group, and add the others afterwards");
 
         if (survey.Stage == MigrationStage.Occupied && !site.Options.Replaces)
         {
-            Problem((leader.IsReplica ? $"the cluster follows {leader.Master}" : "the cluster has other data")
+            bool follows = leader.IsReplica && !Fence.IsOfAbortIn(leader);
+            Problem((follows ? $"the cluster follows {leader.Master}" : "the cluster has other data")
                 + $" (keys: {Survey.KeysOf(leader)}). With --replace, the copy deletes that data");
         }
 

@@ -43,8 +43,6 @@ internal static class SourceChecks
     {
         if (source.Number("hash_templates") > 0)
             yield return "hash templates";
-        if (source.Number("blessed_keys") > 0)
-            yield return "keys with BLESS";
         if (makesBitmaps)
             yield return "compressed bitmaps (bitmap-default-roaring)";
     }
@@ -75,22 +73,19 @@ internal static class SourceChecks
             "volatile" => (holder ?? leader).HasOnlyExpiringKeys,
             _ => false,
         };
-        return canEvictAll ? null : DescribeExcess(leader, bytes, "refuse writes");
+        return canEvictAll ? null : DescribeExcess(leader, bytes, "the cluster would refuse writes");
     }
 
     /// <summary>Says so if the cluster's policy would evict keys to hold this much data.</summary>
     public static string? FindEvictions(RaftInfo leader, long bytes) => leader.Field("maxmemory_policy") == "noeviction"
-        ? null : DescribeExcess(leader, bytes, "evict keys after the cut-over");
+        ? null : DescribeExcess(leader, bytes, "the cluster would evict keys after the cut-over");
 
     /// <summary>Says so if a replica holds more than its maxmemory, which applies only once it is promoted.</summary>
     public static string? FindExcessAsMaster(RaftInfo replica)
     {
-        long limit = replica.Number("maxmemory");
         long bytes = replica.Number("used_memory") - replica.Number("mem_not_counted_for_evict");
         string consequence = replica.Field("maxmemory_policy") == "noeviction" ? "refuse writes" : "evict keys";
-        return limit <= 0 || bytes <= limit ? null
-            : $"holds {InfoText.HumanBytes(bytes)}, so as a master it would {consequence}. "
-                + $"Raise its maxmemory, which is {InfoText.HumanBytes(limit)}";
+        return DescribeExcess(replica, bytes, $"the old master would {consequence} after its promotion");
     }
 
     public static bool EvictsAnyKey(RaftInfo server) => server.Number("maxmemory") > 0
@@ -120,12 +115,12 @@ internal static class SourceChecks
     public static bool HasFollowed(RaftInfo source, RaftInfo leader) =>
         DerivedReplicationId.AreSame(source.Field("master_replid2"), leader.Field("master_replid"));
 
-    private static string? DescribeExcess(RaftInfo leader, long bytes, string consequence)
+    private static string? DescribeExcess(RaftInfo server, long bytes, string consequence)
     {
-        long limit = leader.Number("maxmemory");
+        long limit = server.Number("maxmemory");
         return limit <= 0 || bytes <= limit ? null
             : $"the data takes about {InfoText.HumanBytes(bytes)}, so with its maxmemory of "
-                + $"{InfoText.HumanBytes(limit)} the cluster would {consequence}";
+                + $"{InfoText.HumanBytes(limit)} {consequence}";
     }
 
     private static bool IsSupported(string name, CommandTable commands)

@@ -96,6 +96,7 @@ internal sealed record Survey(
     private static ClusterRole RoleOfCluster(MigrationSite site, RaftInfo source, RaftInfo leader) => leader switch
     {
         _ when Fence.IsIn(leader) => ClusterRole.Fenced,
+        _ when Fence.IsOfAbortIn(leader) => ClusterRole.FollowsAnother,
         { IsReplica: true } when RemoteServer.AreSame(leader.Master, site.Source.Address) => ClusterRole.FollowsSource,
         { IsReplica: true } => ClusterRole.FollowsAnother,
         _ when IsSuccessor(site, source, leader) => ClusterRole.Promoted,

@@ -11,6 +11,9 @@ internal sealed class TargetCluster(string node, NodeAccess access) : IDisposabl
     // An address that has not answered as a member is probed again after this time, because it may have been slow.
     private static readonly TimeSpan ProbeInterval = TimeSpan.FromSeconds(5);
 
+    // Earlier releases can neither void a promotion nor keep a fence against a Sentinel.
+    private static readonly Version NeededRelease = new(0, 16, 0);
+
     private readonly RemoteServer _given = new(node, access);
     private readonly LeaderLink _link = new(access, [node]) { ReplyTimeout = TimeSpan.FromSeconds(5) };
 
@@ -55,6 +58,17 @@ internal sealed class TargetCluster(string node, NodeAccess access) : IDisposabl
     {
         IEnumerable<RaftMember> others = Refresh().Members.Where(member => member.Answers);
         return [Leader, .. others.Select(member => _given.At(member.Address))];
+    }
+
+    /// <summary>Names the nodes whose release is too old, or returns null. Any of them may come to lead.</summary>
+    public string? FindOutdatedNodes()
+    {
+        string nodes = string.Join(", ", FindNodes().Where(one => ReleaseOf(one) < NeededRelease));
+        return nodes.Length == 0 ? null : $"upgrade these nodes to release {NeededRelease} or later: {nodes}";
+
+        static Version ReleaseOf(RemoteServer one) =>
+            Version.TryParse(one.Info("server").Field("redis_on_raft_version").Split('-')[0], out Version? release)
+                ? release : new Version();
     }
 
     /// <summary>The plain replicas of all nodes.</summary>

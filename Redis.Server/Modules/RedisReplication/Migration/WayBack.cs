@@ -25,6 +25,10 @@ internal sealed class WayBack(MigrationSite given)
 
     public void Run()
     {
+        // Without the Sentinels, even Reopen would do harm: it would leave no server that they may promote.
+        if (given.Sentinels is null && Cluster.FindNodes().Append(Source).Any(IsMonitored))
+            throw new IOException(Advice.NameSentinels);
+
         Cluster.Refresh();
         try
         {
@@ -57,16 +61,24 @@ internal sealed class WayBack(MigrationSite given)
         }
     }
 
+    /// <summary>One server's answer is not enough, because the switch closes the Sentinels' connections.</summary>
+    private bool IsMonitored(RemoteServer server)
+    {
+        bool isMonitored = false;
+        given.Try($"{server} may have Sentinels", () => isMonitored = given.HasUnnamedSentinels(server.Call) == true);
+        return isMonitored;
+    }
+
     private void Check(Survey survey)
     {
         Advice.Expect(given, survey, MigrationStage.HandedOver, MigrationStage.GoingBack, MigrationStage.Following);
-        if (given.HasUnnamedSentinels(Cluster.Require) == true)
-            throw new IOException(Advice.NameSentinels);
 
         // At the other stages, applications may be waiting.
         if (survey.Stage != MigrationStage.HandedOver)
             return;
 
+        if (Cluster.FindOutdatedNodes() is { } outdated)
+            throw new IOException(outdated);
         if (Cluster.CountGroups() > 1)
             throw new IOException($"the cluster has several groups, and {Source} has the data of only one");
         if (Source.FindRefused("REPLICAOF host port", "CONFIG SET option value") is { } refused)
@@ -99,9 +111,9 @@ internal sealed class WayBack(MigrationSite given)
 
         // If the cluster evicts any key too, the data is a cache.
         if (SourceChecks.EvictsAnyKey(source) && SourceChecks.EvictsAnyKey(Cluster.Leader.Info("memory")))
-            given.Warn($"{Source} {excess}");
+            given.Warn(excess);
         else
-            throw new IOException($"{Source} {excess}");
+            throw new IOException($"{excess}. Raise that option at {Source}");
     }
 
     private bool Switch(Survey survey, string master)
@@ -112,6 +124,7 @@ internal sealed class WayBack(MigrationSite given)
             _site.WaitDespiteFailures(MigrationSite.SentinelTimeout, () => SwitchSentinels(sentinels, master));
 
             // Until the switch ended it, a Sentinel's failover between two nodes could demote the old master again.
+            // That one keeps its writes, because a fenced cluster refuses it a full sync.
             if (Source.Info("replication") is { IsReplica: true } demoted && Cluster.Includes(demoted.Master))
                 MakeSourceMaster(demoted);
 
@@ -142,6 +155,28 @@ internal sealed class WayBack(MigrationSite given)
 
     private void Promote()
     {
+        Cluster.Require(Fence.Request(FindPositionPastFence() ?? EndWrites()));
+        _site.WaitDespiteFailures(StepTimeout,
+            () => Source.Call("REPLICAOF", "NO", "ONE") is { IsError: true } refusal ? refusal.Text : null);
+    }
+
+    /// <summary>
+    /// The old master's position, if it has all writes up to the fence. After a demotion it also has writes of its own,
+    /// and a second promotion makes it forget the cluster's replication id.
+    /// </summary>
+    private StreamPosition? FindPositionPastFence()
+    {
+        if (Fence.PositionIn(Cluster.Refresh()) is not { } end)
+            return null;
+
+        RaftInfo source = Source.Info("replication");
+        StreamPosition own = new(source.Field("master_replid"), source.Number("master_repl_offset"));
+        return SourceChecks.HasHistory(source, end.ReplicationId, end.Offset) && own.Offset >= end.Offset ? own : null;
+    }
+
+    /// <summary>Makes the cluster read-only, and returns its last position once the old master has that.</summary>
+    private StreamPosition EndWrites()
+    {
         _hasPaused = true;
         _site.Try("the cluster's clients may get READONLY", () => Cluster.Require("CLIENT", "PAUSE", "30000", "WRITE"));
         _site.Report("the cluster has paused its writes");
@@ -159,9 +194,7 @@ internal sealed class WayBack(MigrationSite given)
         }
 
         _site.Report("the cluster is read-only");
-        Cluster.Require(Fence.Request(AwaitWrites(_site)));
-        _site.WaitDespiteFailures(StepTimeout,
-            () => Source.Call("REPLICAOF", "NO", "ONE") is { IsError: true } refusal ? refusal.Text : null);
+        return AwaitWrites(_site);
     }
 
     /// <summary>Waits until the old master has all that the cluster has now, and returns that position.</summary>

@@ -188,7 +188,7 @@ internal sealed class MigrateTests() : FreshCluster(1)
         await Node.AskAsync("EVAL", "for i = 1, 8000 do redis.call('SET', i, string.rep('x', 1000)) end", "0");
         string keys = await Node.AskAsync("DBSIZE");
 
-        Assert.That(await Tool(old).RunAsync(Failed, "--back"), Does.Contain($"as a master it would {consequence}"));
+        Assert.That(await Tool(old).RunAsync(Failed, "--back"), Does.Contain($"old master would {consequence}"));
 
         await old.AskAsync("CONFIG", "SET", "maxmemory", "50mb");
         await Tool(old).RunAsync(ExitCode.Success, "--back");
@@ -398,6 +398,29 @@ internal sealed class MigrateTests() : FreshCluster(1)
 
         Assert.That(await Tool(old).RunAsync(Failed), Does.Contain("group version 13, and needs 14")
             .And.Contain("would refuse writes").And.Contain("uses database 2"));
+    }
+
+    [Test]
+    public async Task AFollowerOfAnEarlierRelease_IsNamedBeforeAnyChange([Values] bool goesBack)
+    {
+        Cluster = new TestCluster("--raft.max-group-version", "14");
+        await Cluster.AddAsync();
+        await Cluster.FormAsync();
+        using RealRedis old = await StartOldAsync();
+        if (goesBack)
+            await Tool(old).RunAsync(ExitCode.Success);
+
+        TestNode earlier = Cluster.Place("earlier", LoopbackPorts.Next());
+        earlier.Program = await ReleaseBuild.ServerAsync(Released.V0150);
+        earlier.Start();
+        await earlier.ReadyAsync();
+        Assert.That(await earlier.AskAsync("RAFT.CLUSTER", "JOIN", Node.Address), Is.EqualTo("+OK"));
+        await Cluster.SettledAsync();
+
+        Assert.That(await Tool(old).RunAsync(Failed, goesBack ? ["--back"] : []),
+            Does.Contain($"to release 0.16.0 or later: {earlier.Address}\n"));
+
+        Assert.That(await Node.AskAsync("SET", "key", "new", "GET"), Is.EqualTo(goesBack ? "$old" : "(nil)"));
     }
 
     [TestCase(false, "without a configuration file")]

@@ -39,6 +39,7 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
     ];
 
     private readonly List<SentinelWriter> _writers = [];
+    private readonly List<Relay> _mappedPorts = [];
     private OldDeployment? _old;
 
     // If there is one, the tool and the nodes reach the old master through it.
@@ -67,6 +68,8 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
         _old = null;
         _link?.Dispose();
         _link = null;
+        _mappedPorts.ForEach(relay => relay.Dispose());
+        _mappedPorts.Clear();
     }
 
     [Test]
@@ -136,6 +139,30 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
         // From now on, the Sentinels follow the cluster's failovers by themselves.
         leader.Process.Kill();
         await AssertHeldByClusterAsync();
+    }
+
+    [Test]
+    public async Task NodesBehindMappedPorts_AreKnownByThese_AndReplaceEachOther()
+    {
+        await StartAsync(RealRedis.Redis8);
+        foreach (TestNode node in Cluster.Nodes)
+        {
+            _mappedPorts.Add(new Relay(long.MaxValue) { Target = node.Port });
+            _mappedPorts[^1].Begin();
+            await node.AskAsync("CONFIG", "SET", "replica-announce-port", $"{_mappedPorts[^1].Port}");
+        }
+
+        await new MigrateTool(Arguments).RunAsync(ExitCode.Success);
+        (await Cluster.LeaderAsync()).Process.Kill();
+
+        await AssertHeldByClusterAsync();
+        int[] ports = [.. _mappedPorts.Select(relay => relay.Port), Old.Master.Port, Old.Replica.Port];
+        foreach (RealRedis sentinel in Old.Sentinels)
+        {
+            Dictionary<string, string>[] known = [.. await OldDeployment.ListAsync(sentinel, "MASTERS"),
+                .. await OldDeployment.ListAsync(sentinel, "REPLICAS")];
+            Assert.That(known.Select(one => one["port"]).Except(ports.Select(one => $"{one}")), Is.Empty);
+        }
     }
 
     [Test]
@@ -215,7 +242,7 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
 
     /// <summary>A Sentinel that is replacing a node sends this order to each replica, one after the other.</summary>
     [Test]
-    public async Task AnOldMaster_ThatIsDemotedOnTheWayBack_IsPromotedAgain()
+    public async Task AnOldMaster_ThatIsDemotedOnTheWayBack_KeepsItsWrites_AndIsPromotedAgain()
     {
         await StartAsync(RealRedis.Redis8);
         await new MigrateTool(Arguments).RunAsync(ExitCode.Success);
@@ -225,6 +252,7 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
         await new MigrateTool(Arguments) { OnLine = DemoteOnceAsync }.RunAsync(ExitCode.Success, "--back");
 
         Assert.That(promotions, Is.EqualTo(2));
+        Assert.That(await Old.Master.AskAsync("GET", "early"), Is.EqualTo("$1"));
         await AssertReturnedAsync();
 
         async Task DemoteOnceAsync(string line)
@@ -233,8 +261,48 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
                 return;
 
             string port = $"{(await Cluster.LeaderAsync()).Port}";
+            Assert.That(await Old.Master.AskAsync("SET", "early", "1"), Is.EqualTo("+OK"));
             Assert.That(await Old.Master.AskAsync("REPLICAOF", "127.0.0.1", port), Does.Contain("OK"));
+            await Eventually.TrueAsync("the reply to its PSYNC", async () =>
+                Old.Master.Log.Contains("NOMASTERLINK", StringComparison.Ordinal)
+                || await Old.Master.InfoAsync("master_link_status") == "up");
         }
+    }
+
+    [Test]
+    public async Task AWayBack_ThatIsRepeatedWithoutItsSentinels_ChangesNothing()
+    {
+        await StartAsync(RealRedis.Redis8);
+        await new MigrateTool(Arguments).RunAsync(ExitCode.Success);
+        MigrateTool without = new(["--from", Old.Master.Address, "--yes", Cluster.Nodes[0].Address]);
+        foreach (string step in (string[])["the cluster is read-only", "the Sentinels name"])
+        {
+            await new MigrateTool(Arguments).KillAtAsync(step, "--back");
+            TestNode leader = await Cluster.LeaderAsync();
+            string fence = await InfoField.ReadAsync(leader, "master_host");
+            await leader.AskAsync("CLIENT", "KILL", "TYPE", "pubsub");
+
+            Assert.That(await without.RunAsync(ExitCode.CommandFailed, "--back"),
+                Does.Contain("add --sentinel").And.Not.Contain("still the master"));
+
+            Assert.That(await InfoField.ReadAsync(leader, "master_host"), Is.EqualTo(fence));
+        }
+
+        await GoBackAsync();
+    }
+
+    [Test]
+    public async Task ACopyThatWasDetachedByHand_BecomesReadOnlyAtAnAbort_UnlessItIsInUse()
+    {
+        await AbandonAsync(sentinels: 1);
+
+        await new MigrateTool(Arguments).RunAsync(ExitCode.Success, "--abort");
+        Assert.That(await Cluster.Nodes[0].AskAsync("SET", "tried", "1"), Does.StartWith("-READONLY"));
+
+        await Cluster.Nodes[0].AskAsync("REPLICAOF", "NO", "ONE");
+        await Cluster.Nodes[0].AskAsync("SET", "tried", "1");
+        await new MigrateTool(Arguments).RunAsync(ExitCode.Success, "--abort");
+        Assert.That(await Cluster.Nodes[0].AskAsync("INCR", "tried"), Is.EqualTo(":2"));
     }
 
     [Test]
