@@ -71,13 +71,16 @@ internal sealed class LeftSourceTests : FollowingSimulation
     {
         Cluster[2].Crash();
         Cluster[1].Connect().Pipeline("CONFIG SET replica-priority 0", "REPLICAOF migrate-abort 0");
+        Cluster.Network.Partition(2);
         Cluster[2].Start();
         Cluster.RunUntil(() => Cluster[2].IsLoaded);
         SimulatedClient client = Cluster[2].Connect();
 
-        client.Pipeline("CLIENT SETNAME sentinel-0a1b2c3d-cmd", "MULTI", line, "EXEC");
-
+        client.Pipeline("CLIENT SETNAME sentinel-0a1b2c3d-cmd", "MULTI", line);
+        Cluster.Network.Heal();
         Cluster.Converge();
+
+        Assert.That(client.Call("EXEC"), Does.StartWith("-"));
         Assert.That(Cluster[1].Call("EXISTS stray"), Is.EqualTo("0"));
         Assert.That(Cluster[1].Call("SET late 1"), Does.StartWith("-READONLY"));
     }
