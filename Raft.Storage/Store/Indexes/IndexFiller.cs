@@ -17,6 +17,9 @@ internal sealed class IndexFiller(LocalIndex index, RaftStore store, RaftNode<lo
     private const int MaxRowsPerCleaning = 10_000;
     private const int BytesPerFill = 32;
 
+    // A backlog that has not shrunk for so many pauses has nobody who cleans it.
+    private const int MaxQuietPauses = 5;
+
     private static readonly TimeSpan StandBackPause = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
 
@@ -24,6 +27,7 @@ internal sealed class IndexFiller(LocalIndex index, RaftStore store, RaftNode<lo
     private readonly long _maxBytesPerCommit = Math.Min(1024 * 1024, node.Options.Raft.MaxEntryBytes / 2);
     private (long Session, long Rows) _seenFill;
     private long _retriedGeneration;
+    private long _quietPauses;
     private bool _hasCaughtUp;
     private bool _hasKeptUp; // whether it has seen the index in use, without a backlog
 
@@ -105,7 +109,8 @@ internal sealed class IndexFiller(LocalIndex index, RaftStore store, RaftNode<lo
             return Step.AwaitChange;
         }
 
-        if (stored.IsAnotherAtWork)
+        _quietPauses = stored.IsAnotherAtWork ? 0 : _quietPauses + 1;
+        if (stored.IsAnotherAtWork || (stored.IsFilled && !_hasKeptUp && _quietPauses <= MaxQuietPauses))
             return Step.StandBack;
 
         // Unique writes wait for a burst, but not for all that has piled up while no build knew the index.
