@@ -43,8 +43,6 @@ internal sealed class Node : INode
         TransportDialer dial = (address, cancellation) =>
             tls.DialAsync(address, options.Raft.ConnectionTimeout, options.PeersUseTls, cancellation);
         _host = new RaftHost(options, Context, engine.Users, dial, loggers);
-        if (options.Raft.FormsAlone)
-            _host.Ticked += _host.Startup.WarnIfNotAlone;
 
         // As in Redis, each log line shows the node's role: M for master, S for replica.
         _host.Group.StateChanged += change => sink?.Role = change.Role == RaftRole.Leader ? 'M' : 'S';

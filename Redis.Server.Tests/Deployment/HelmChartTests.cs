@@ -120,6 +120,15 @@ internal sealed class HelmChartTests
     public async Task Standalone_IsOffUnlessItIsSet(string value, string expected) => Assert.That(
         await RenderAsync("app", "--set", value), Does.Match($@"--raft\.standalone\n +- ""{expected}""\n"));
 
+    [TestCase(1, 1)]
+    [TestCase(3, 2)]
+    [Category("Long")]
+    public async Task TheFirstPod_FoundsAlone_OnlyWhileItIsAlone(int replicas, int listed)
+    {
+        string text = await RenderAsync("app", "--set", $"replicas={replicas},bootstrapReplicas=1");
+        Assert.That(Regex.Match(text, @"--raft\.bootstrap\n +- (.*)").Value.Split(','), Has.Length.EqualTo(listed));
+    }
+
     [TestCase("redis-raft", "replicas=1", "bootstrapReplicas must be between 1 and replicas")]
     [TestCase("redis-raft", "backup.claim=a,backup.program=b", "only one of")]
     [TestCase("redis-raft", "standalone=true,slots=", "standalone is for a single group")]

@@ -126,6 +126,8 @@ public sealed class GeneratedLogProperties
 
         RareStates.RecordEditedLine(group.Engines[0]);
         Assert.That(fields.FindDifference(group.Engines[0], group.Load(group.Save())), Is.Null);
+        RareStates.StoreConfiguredUser(group.Engines[0]);
+        Assert.That(fields.FindDifference(group.Engines[0], group.Load(group.Save())), Is.Null);
 
         Assert.That(fields.FindUnproven(), Is.Empty, "Set these in RareStates, or give a reason in UnsavedState.");
     }

@@ -62,6 +62,7 @@ internal sealed class OtherGroups
     /// <summary>Creates the counters, and adds the groups with the tool. Time passes.</summary>
     public void Form()
     {
+        _cluster.FoundsWithoutSlots = true;
         foreach (SimulatedNode node in _nodes)
         {
             node.Store = new SimulatedStore();

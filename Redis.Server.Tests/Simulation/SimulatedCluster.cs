@@ -16,6 +16,7 @@ internal sealed class SimulatedCluster : SimulatedWorld
         : base(settings)
     {
         VersionLimit = settings.VersionLimit;
+        Founders = settings.Nodes;
         for (int id = 1; id <= settings.Nodes; id++)
             _nodes.Add(new SimulatedNode(this, id));
     }
@@ -39,6 +40,20 @@ internal sealed class SimulatedCluster : SimulatedWorld
         {
             field = value;
             _nodes.FindAll(node => node.IsUp).ForEach(node => node.ApplyVersionLimit());
+        }
+    }
+
+    /// <summary>How many nodes raft.bootstrap names.</summary>
+    public int Founders { get; set; }
+
+    /// <summary>Whether all nodes have an empty raft.slot-config, which a second group requires.</summary>
+    public bool FoundsWithoutSlots
+    {
+        get;
+        set
+        {
+            field = value;
+            _nodes.ForEach(node => node.EditOptions());
         }
     }
 
@@ -106,9 +121,16 @@ internal sealed class SimulatedCluster : SimulatedWorld
     }
 
     /// <summary>Adds a node with an empty disk, which joins by itself once it is started.</summary>
-    public SimulatedNode AddNode()
+    /// <param name="preparesFounder">Whether a lone node gets the raft.bootstrap that lets it grow.</param>
+    public SimulatedNode AddNode(bool preparesFounder = true)
     {
         _nodes.Add(new SimulatedNode(this, _nodes.Count + 1));
+        if (Founders == 1 && preparesFounder)
+        {
+            Founders = 2;
+            _nodes[0].EditOptions();
+        }
+
         return _nodes[^1];
     }
 

@@ -191,6 +191,13 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
 
     public void Dispose() => Crash();
 
+    /// <summary>Gives the running node the options of its next start, as an edit of its file would.</summary>
+    public void EditOptions()
+    {
+        if (IsUp)
+            _options!.Configured = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null).Configured;
+    }
+
     /// <summary>Sets the cluster's limit at once, also while the node is paused.</summary>
     public void ApplyVersionLimit() => _options!.Table.Find("raft.max-group-version")!.Set([$"{VersionLimit}"]);
 
@@ -324,10 +331,11 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     private string[] OptionsOf()
     {
         long election = (long)Cluster.Settings.ElectionTimeout.TotalMilliseconds;
+        int count = Cluster.Founders;
         IEnumerable<string> founders = Cluster.Settings.Formation switch
         {
-            Formation.SeedList => Cluster.Nodes.Take(Cluster.Settings.Nodes).Select(node => node.Address),
-            Formation.SeedName => [$"{SimulatedNameServers.AllNodes}:{Port}/{Cluster.Settings.Nodes}"],
+            Formation.SeedList => Cluster.Nodes.Take(count).Select(node => node.Address),
+            Formation.SeedName => [$"{SimulatedNameServers.AllNodes}:{Port}/{count}"],
             _ => [],
         };
         string line = $"--bind {Host} --protected-mode no --raft.addr {Address} "
@@ -337,7 +345,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
             + $"--raft.election-timeout {election} "
             + $"--raft.request-timeout {election / 5} --raft.periodic-interval {election / 10} "
             + $"{Cluster.Settings.Options} {Cluster.Options} {Options}";
-        return [.. line.Split(' ', StringSplitOptions.RemoveEmptyEntries), .. Arguments];
+        string[] slots = Cluster.FoundsWithoutSlots ? ["--raft.slot-config", ""] : [];
+        return [.. line.Split(' ', StringSplitOptions.RemoveEmptyEntries), .. slots, .. Arguments];
     }
 
     /// <summary>What the process around a node does: it exits when the node ends.</summary>

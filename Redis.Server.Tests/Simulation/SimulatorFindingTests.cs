@@ -146,6 +146,7 @@ public sealed class SimulatorFindingTests
         client.Pipeline("WATCH k", "SET k v");
         Assert.That(client.Call("SELECT 1"), Is.EqualTo("OK"));
         string id = new('b', 32);
+        cluster.FoundsWithoutSlots = true;
         Assert.That(cluster[1].Call($"RAFT.SHARDGROUP ADD {id} 0 1 {id}00000001 10.0.0.9:6379"), Is.EqualTo("OK"));
 
         Assert.That(client.Pipeline("MULTI", "GET k", "EXEC", "PING")[2..], Is.EqualTo((string[])["nil", "PONG"]));

@@ -21,7 +21,6 @@ internal sealed class NodeStartup(
 {
     private readonly Completion _loaded = new();
     private BackgroundThread? _recoveryThread;
-    private bool _hasWarnedOfMembers;
 
     /// <summary>Where the data that a restart has loaded comes from.</summary>
     private enum DataOrigin
@@ -30,6 +29,9 @@ internal sealed class NodeStartup(
         OwnSnapshot,
         Import,
     }
+
+    /// <summary>Raised when the directory of a member is open, before its data is loaded.</summary>
+    public event Action<ReplicaFiles>? MemberOpened;
 
     /// <summary>Null before <see cref="Open"/>.</summary>
     public ReplicaFiles? Files => consensus.Replica.Files;
@@ -65,12 +67,12 @@ internal sealed class NodeStartup(
 
         if (files.IsMember)
         {
+            MemberOpened?.Invoke(files);
             BeginRecovery();
             return;
         }
 
-        bool isConfiguredAlone = options.Raft.FormsAlone
-            || (options.Raft.Bootstrap is [var only] && HostPort.AreSame(only, options.AdvertisedAddress));
+        bool isConfiguredAlone = options.Raft.FormsAlone || options.BootstrapsOnlyItself;
         WouldFormAlone = isConfiguredAlone && !nodeStatus.IsOffline && !WasRemovedFromCluster(files);
         if (!WouldFormAlone)
             WaitForCluster();
@@ -156,19 +158,6 @@ internal sealed class NodeStartup(
 
         EnterCluster(clusterId, nodeId, isFounding: false);
         nodeStatus.State = NodeState.Up;
-    }
-
-    /// <summary>
-    /// Warns once if the cluster has several members. Called on a node that is configured to form a cluster alone.
-    /// </summary>
-    public void WarnIfNotAlone()
-    {
-        if (_hasWarnedOfMembers || consensus.Read(static (server, _) => server.Configuration.Members.Count, 0) < 2)
-            return;
-
-        _hasWarnedOfMembers = true;
-        logger.LogWarning("This cluster has several nodes. Give this one raft.bootstrap, or raft.standalone member: "
-            + "otherwise it forms a second, empty cluster if it loses its disk while the others are down");
     }
 
     /// <summary>Cancels a recovery in progress. The files stay open.</summary>

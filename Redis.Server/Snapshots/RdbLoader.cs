@@ -132,7 +132,10 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         RdbExtras extras = readsLikeRedis ? reader.Extras.WithoutFields() : reader.Extras;
         applyLoop.Invoke(() => Adopt(loaded, extras));
         if (isImport && SnapshotFields.Read(extras) is { } origin)
+        {
             ClusterOrigins.Of(context).OnImported(origin.ClusterId);
+            context.State.Pause.Restore([]); // it concerned the other cluster's clients
+        }
 
         logger.LogInformation("Loaded {Keys} keys from {File} in {Milliseconds} ms", reader.KeysRead, path,
             Platform.UnixMilliseconds - Progress.StartedAt);

@@ -163,6 +163,8 @@ internal sealed class StoredFileTests
         "raft.confirmed" => new([1, 0], files => value => SetConfirmed(files, value == 1), files => Count(files, name)),
         "raft.diverged" => new([1, 0], files => value => SetDiverged(files, value == 1), files => Count(files, name)),
         "raft.peers" => new([1, 0], files => value => SetMarker(files, name, value), files => Count(files, name)),
+        "raft.users" => new([1, 2], files => length => files.Directory.Replace(name, new byte[length]),
+            files => LengthOf(files, name)),
         "snapshot" => new([1, 2, 3], files => index => StoreSnapshot(files, index), SnapshotContent),
         "snapshot from before a join" => new([1], SnapshotMover, files => Count(files, $"{SnapshotName}.before-join")),
         "log segment" => new([1, 2, 3, 4, 5], EntryWriter, files => OpenLog(files).Last.Index),
@@ -180,6 +182,15 @@ internal sealed class StoredFileTests
             files => SnapshotStamp.SnapshotNameIn(files.Path) is null ? 0 : 1),
         _ => throw new ArgumentException($"Say here how '{name}' is written and read.", nameof(name)),
     };
+
+    private static long LengthOf(ReplicaFiles files, string name)
+    {
+        if (Count(files, name) == 0)
+            return 0;
+
+        using IDiskFile file = files.Directory.Disk.Open(files.Directory.PathOf(name), DiskOpen.Read);
+        return file.Length;
+    }
 
     private static void SaveLastState(ReplicaFiles files, byte first) =>
         new StoppedState(new EntryId(1, 1), Build: 2, [], [])

@@ -43,6 +43,7 @@ internal sealed record StoredFile(string Name, Durability Durability, string? Pa
         new("raft.confirmed", Durability.Durable),
         new("raft.diverged", Durability.Durable),
         new("raft.peers", Durability.Durable),
+        new("raft.users", Durability.Durable),
         new("snapshot", Durability.Durable, Snapshot),
         new("log segment", Durability.Durable, Segment),
         new("snapshot from before a join", Durability.Durable, $@"{Snapshot}\.before-join"),
@@ -57,7 +58,7 @@ internal sealed record StoredFile(string Name, Durability Durability, string? Pa
         new("raft.staging", Durability.Scratch),
         new("marker of the runtime", Durability.Scratch, @"raft\.snapshot\.runtime\.taken\.tmp"), // of 0.15.0
         new("damaged file from before a recovery", Durability.Scratch, @"raft\.(meta|snapshot)\.before-recovery"),
-        new("next small file", Durability.Scratch, @"raft\.(meta|held|lease|version|results|runtime)\.tmp"),
+        new("next small file", Durability.Scratch, @"raft\.(meta|held|lease|version|results|runtime|users)\.tmp"),
         new("next or spare segment", Durability.Scratch, $@"{Segment}\.(tmp|spare)"),
         new("next or former snapshot", Durability.Scratch,
             $@"{Snapshot}(\.\d+)?((\.former)?\.taken\.tmp|\.received\.tmp|\.displaced)"),

@@ -23,6 +23,7 @@ namespace Raft.Storage.LowLevel;
 public sealed class ReplicaFiles : IDisposable
 {
     internal const string PeersName = "raft.peers";
+    internal const string UsersName = "raft.users";
     internal const string ResultsName = "raft.results";
     internal const string RefusalsName = "raft.refusals";
     internal const string StoppedName = "raft.stopped";
@@ -35,7 +36,9 @@ public sealed class ReplicaFiles : IDisposable
 
     // The files that are written under a temporary name, which a crash can leave behind.
     private static readonly string[] AtomicallyReplacedNames =
-        [MetadataFile.FileName, ResultsName, HoldFile.FileName, LeaseFile.FileName, VersionName, RuntimeName];
+    [
+        MetadataFile.FileName, ResultsName, HoldFile.FileName, LeaseFile.FileName, VersionName, RuntimeName, UsersName,
+    ];
 
     // The files that a node makes besides its log, its snapshot and its lock.
     private static readonly string[] FixedNames =

@@ -171,6 +171,7 @@ internal sealed class SoleMemberStartTests : FreshSimulation
             AddSecondMember();
             Assert.That(Node.Call("RAFT.NODE REMOVE 2"), Is.EqualTo("OK"));
             Cluster[2].Crash();
+            Cluster.Founders = 1;
             Node.Compact();
         });
         Inflict("older log");

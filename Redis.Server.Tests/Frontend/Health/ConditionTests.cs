@@ -457,6 +457,8 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         }, "--busy-reply-threshold 100"),
         "ClientsPaused" => new("CLIENT PAUSE holds back all commands", () => Send(2, "CLIENT PAUSE 3600000"),
             () => Follow(3, "CLIENT UNPAUSE"), Logs: "CLIENT PAUSE holds back all commands for 3600 s"),
+        "FoundsAgain" => new("would found a second cluster",
+            () => Restart(Cluster[2], $"--raft.bootstrap {Cluster[2].Address}"), () => Restart(Cluster[2], "")),
         _ => throw new AssertionException($"Add the cause and the cure of {name} here."),
     };
 

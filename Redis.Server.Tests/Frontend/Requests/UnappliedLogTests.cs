@@ -97,6 +97,8 @@ internal sealed class UnappliedLogTests : FreshSimulation
     public void APasswordThatTheLogRevokes_LosesItsConnection()
     {
         Cluster[3].Options = $"--user ops on >old >kept {AllRights}";
+        Cluster[3].Restart();
+        Cluster.RunFor(2000);
         CrashAllAndStartOne($"ACL SETUSER ops on >kept {AllRights}");
         SimulatedClient revoked = Cluster[3].Connect(), kept = Cluster[3].Connect();
         Assert.That(revoked.Call("AUTH ops old"), Is.EqualTo("OK"));
@@ -151,6 +153,8 @@ internal sealed class UnappliedLogTests : FreshSimulation
         foreach (SimulatedNode node in Cluster.Nodes)
             node.Crash();
 
+        // The crash comes before the node has copied its users from the log.
+        Cluster[3].Disk.Put(Cluster[3].Disk.Paths.Single(path => Path.GetFileName(path) == "raft.users"), null);
         Cluster[3].Start();
         Cluster.RunUntil(() => Cluster[3].IsLoaded);
     }

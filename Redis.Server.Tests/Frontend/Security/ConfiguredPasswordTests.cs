@@ -173,9 +173,7 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
         File.WriteAllText(_directory["users.conf"], home == "include" ? Line : "");
         Start(2, $"include '{_directory["users.conf"]}'\n{(home == "file" ? Line : "")}", Nodes);
         Administer("ACL SETUSER app on >old >new", "SAVE", "ACL SETUSER app <old", "CONFIG REWRITE");
-        long snapshots = Cluster[1].Server.Host.Snapshots.TakenCount;
-        Administer("SET k v", "CONFIG REWRITE");
-        Assert.That(Cluster[1].Server.Host.Snapshots.TakenCount, Is.EqualTo(snapshots));
+        Assert.That(Cluster[1].Server.Host.Snapshots.TakenCount, Is.EqualTo(1), "only that of SAVE");
         Assert.That(PasswordWarning, home == "include" ? Does.Contain("'app'") : Is.Empty);
 
         Cluster[2].Crash();

@@ -1,31 +1,19 @@
 using NUnit.Framework;
-using Raft.Core.Tests.Harness;
 using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
-using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>The last change of a user wins, whether it comes from the members' files or from a command.</summary>
-[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
-internal sealed class EditedUserTests : FreshSimulation, IDisposable
+internal sealed class EditedUserTests : UserFileSimulation
 {
-    private const string Admin = "--user admin on >admin ~* &* +@all";
-    private const string Nodes = "--raft.cluster-user nodes --raft.cluster-password nodes";
-
-    private static readonly string[] Candidates = ["old", "set", "new", "newer"];
-
-    private readonly TemporaryDirectory _directory = new();
-
-    public void Dispose() => _directory.Dispose();
-
     [Test]
-    public void AnEditedPassword_Wins_OnceAllMembersHaveIt_AndOnlyOnce(
+    public void InAHeldGroup_AnEditedPassword_Wins_OnceAllMembersHaveIt_AndOnlyOnce(
         [Values("app", "default")] string user, [Values] bool hasSnapshots)
     {
-        Start(3, LineOf(user, "old"));
+        Start(3, LineOf(user, "old"), version: GroupVersion.OldestPeer);
         Administer($"ACL SETUSER {user} resetpass >set");
         foreach ((string present, string edited) in (ReadOnlySpan<(string, string)>)[("set", "new"), ("new", "newer")])
         {
@@ -57,9 +45,9 @@ internal sealed class EditedUserTests : FreshSimulation, IDisposable
     [TestCase("1=- 2=- newer 3=-", ExpectedResult = "newer")]
     [TestCase("1=- 2=- 3=- 1=old", ExpectedResult = "")]
     [TestCase("1=- 2=- 3=- 1=old 2=old 3=old", ExpectedResult = "old")]
-    public string AMinority_ChangesNoUser(string steps)
+    public string InAHeldGroup_AMinority_ChangesNoUser(string steps)
     {
-        Start(3, LineOf("app", "old"));
+        Start(3, LineOf("app", "old"), version: GroupVersion.OldestPeer);
         Administer("ACL SETUSER app resetpass >set");
         foreach (string step in steps.Split(' '))
         {
@@ -145,16 +133,16 @@ internal sealed class EditedUserTests : FreshSimulation, IDisposable
     }
 
     [Test]
-    public void AMemberThatIsDown_DelaysTheEdit_UntilItReturnsOrIsRemoved([Values] bool returns)
+    public void InAHeldGroup_AMemberThatIsDown_DelaysTheEdit_UntilItReturnsOrIsRemoved([Values] bool returns)
     {
-        Start(3, LineOf("app", "old"));
+        Start(3, LineOf("app", "old"), version: GroupVersion.OldestPeer);
         Cluster[3].Crash();
         Cluster.RunUntil(() => Cluster.CurrentLeader is not null);
         Administer("ACL SETUSER app resetpass >set");
         Restart(Cluster[1], LineOf("app", "new"));
         Restart(Cluster[2], LineOf("app", "new"));
         Assert.That(Accepted("app"), Is.EqualTo("set"));
-        Assert.That(Warnings(), Is.All.Contains("once all members have restarted"));
+        Assert.That(Warnings(), Is.All.Contains("once the other members have restarted"));
 
         if (returns)
             Restart(Cluster[3], LineOf("app", "new"));
@@ -221,9 +209,10 @@ internal sealed class EditedUserTests : FreshSimulation, IDisposable
     }
 
     [Test]
-    public void NodesThatLogInWithRequirePass_ReachEachOther_ToReplaceTheStoredOne([Values] bool hasSnapshots)
+    public void NodesThatLogInWithRequirePass_ReachEachOther_ToReplaceTheStoredOne(
+        [Values] bool hasSnapshots, [Values(GroupVersion.OldestPeer, GroupVersion.Newest)] int version)
     {
-        Start(3, "requirepass old", options: "");
+        Start(3, "requirepass old", options: "", version);
         Administer("ACL SETUSER default >set");
         foreach (SimulatedNode node in Cluster.Nodes)
         {
@@ -237,23 +226,12 @@ internal sealed class EditedUserTests : FreshSimulation, IDisposable
         Cluster[1].Start();
         Cluster[2].Start();
         Cluster.RunFor(5000);
-        Assert.That(Accepted("default"), Is.EqualTo("old set"));
+        Assert.That(Accepted("default"), Is.EqualTo(version == GroupVersion.Newest ? "new" : "old set"));
 
         Cluster[3].Start();
         Cluster.RunFor(5000);
         Assert.That(Accepted("default"), Is.EqualTo("new"));
         Assert.That(Cluster.Nodes.Select(node => node.Call("RAFT.HEALTH")), Is.All.EndsWith(" ready"));
-    }
-
-    [TestCase("ACL SETUSER default on >old ~* &* +@all", ExpectedResult = 1)]
-    [TestCase("ACL SETUSER default -debug", ExpectedResult = 1)]
-    [TestCase("ACL SETUSER default >new", ExpectedResult = 2)]
-    public long NodesThatLogInWithRequirePass_TakeASnapshot_OnlyIfTheStoredPasswordsChange(string second)
-    {
-        Start(3, "requirepass old", options: "");
-        Administer("ACL SETUSER default resetpass >old");
-        Administer(second);
-        return Cluster.Nodes.Select(node => node.Server.Host.Snapshots.TakenCount).Distinct().Single();
     }
 
     [Test]
@@ -311,9 +289,9 @@ internal sealed class EditedUserTests : FreshSimulation, IDisposable
 
     /// <summary>Each node then follows its own file, so a node with an old one must not get to the data.</summary>
     [Test]
-    public void WithoutStoredPasswords_ANodeBorrowsNone()
+    public void InAHeldGroup_WithoutStoredPasswords_ANodeBorrowsNone()
     {
-        Start(3, "requirepass new", options: "");
+        Start(3, "requirepass new", options: "", GroupVersion.OldestPeer);
         Administer("ACL SETUSER default -flushall");
         Cluster[3].Compact();
         File.WriteAllText(Cluster[3].ConfigFile!, "requirepass old");
@@ -322,28 +300,6 @@ internal sealed class EditedUserTests : FreshSimulation, IDisposable
         Cluster.RunFor(10_000);
 
         Assert.That(Cluster[3].KnowsLeader, Is.False);
-    }
-
-    [TestCase("", "default >set", ExpectedResult = true)]
-    [TestCase("", "default >old", ExpectedResult = true)]
-    [TestCase("", "default -flushall", ExpectedResult = false)]
-    [TestCase("", "app on >set", ExpectedResult = false)]
-    [TestCase(Nodes, "default >set", ExpectedResult = false)]
-    public bool AChangeOfAUser_CausesASnapshot_OnlyIfItStoresTheNodesLogin(string options, string rules)
-    {
-        Start(3, "requirepass old", options);
-        string SnapshotIndex() => new RaftInfo(Ask(Cluster[2], "INFO raft")).Field("raft_snapshot_last_idx");
-        string before = SnapshotIndex();
-
-        Administer($"ACL SETUSER {rules}");
-        Cluster.RunFor(1000);
-        string after = SnapshotIndex();
-        Restart(Cluster[2], "requirepass old");
-        Administer("SET k v");
-        Cluster.RunFor(1000);
-
-        Assert.That(SnapshotIndex(), Is.EqualTo(after), "a restart is no change");
-        return after != before;
     }
 
     [Test]
@@ -416,57 +372,5 @@ internal sealed class EditedUserTests : FreshSimulation, IDisposable
         Assert.That(Reconfigure(0, "new"), Is.EqualTo("new"));
         Assert.That(Reconfigure(1, "old"), Is.EqualTo("new"));
         Assert.That(Reconfigure(0, ""), Is.Empty);
-    }
-
-    private static string LineOf(string user, string password) =>
-        user == "default" ? $"requirepass {password}" : $"user {user} on >{password} ~* +@read";
-
-    private static string Ask(SimulatedNode node, string request) =>
-        node.Connect().Pipeline("AUTH admin admin", request)[1];
-
-    private static string AcceptedBy(SimulatedNode node, string user) =>
-        string.Join(' ', Candidates.Where(password => node.Call($"AUTH {user} {password}") == "OK"));
-
-    /// <summary>The passwords of a user, which must be the same at all nodes that run.</summary>
-    private string Accepted(string user) =>
-        Cluster.Nodes.Where(node => node.IsUp).Select(node => AcceptedBy(node, user)).Distinct().Single();
-
-    private string[] Warnings() => [.. Cluster.Nodes.Where(node => node.IsUp)
-        .Select(node => new RaftInfo(Ask(node, "INFO raft")).Field("raft_password_warning"))];
-
-    private void Start(int nodes, string file, string options = Nodes, int version = GroupVersion.Newest)
-    {
-        Cluster = new SimulatedCluster(new() { Nodes = nodes, Options = $"{Admin} {options}", VersionLimit = version });
-        foreach (SimulatedNode node in Cluster.Nodes)
-        {
-            node.ConfigFile = _directory[$"{node.Id}.conf"];
-            File.WriteAllText(node.ConfigFile, file);
-        }
-
-        Cluster.Form();
-    }
-
-    private void Restart(SimulatedNode node, string file)
-    {
-        File.WriteAllText(node.ConfigFile!, file);
-        node.Crash();
-        node.Start();
-        Cluster.RunUntil(() => node.IsLoaded && node.KnowsLeader);
-        Cluster.Converge();
-        Cluster.RunFor(100);
-    }
-
-    private void RestartAll(string file) => Cluster.Nodes.ToList().ForEach(node => Restart(node, file));
-
-    private byte[] BackUp()
-    {
-        Cluster[1].Compact();
-        return Cluster[1].ReadSnapshot();
-    }
-
-    private void Administer(params string[] requests)
-    {
-        Assert.That(Array.ConvertAll(requests, request => Ask(Cluster.Leader, request)), Has.None.StartsWith("-"));
-        Cluster.RunFor(100);
     }
 }

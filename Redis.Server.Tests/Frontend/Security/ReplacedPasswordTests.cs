@@ -62,9 +62,9 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     }
 
     [Test]
-    public void AMemberThatIsDown_KeepsItsPasswordStored_UntilItReturnsOrIsRemoved([Values] bool returns)
+    public void InAHeldGroup_AMemberThatIsDown_KeepsItsPasswordStored_UntilItReturnsOrIsRemoved([Values] bool returns)
     {
-        Start(3, LineOf("app", "old"));
+        Start(3, LineOf("app", "old"), version: GroupVersion.OldestPeer);
         Administer("ACL SETUSER app +set");
         Cluster.RunFor(100);
         Cluster[3].Crash();
@@ -142,9 +142,9 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
 
     [Test]
     public void AnUnsavedRequirePass_EndsWithARestartOfAllNodes_AndASavedOneIsStored(
-        [Values] bool isSetBeforeTheRule, [Values] bool isSaved)
+        [Values] bool isSetBeforeTheRule, [Values] bool isSaved, [Values] bool isHeld)
     {
-        Start(2, "", options: "");
+        Start(2, "", options: "", isHeld ? GroupVersion.OldestPeer : GroupVersion.Newest);
         if (!isSetBeforeTheRule)
             Administer("ACL SETUSER default -flushall");
 
@@ -157,7 +157,7 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
         Assert.That(Accepted("default"), Is.All.EqualTo("new"));
         Assert.That(Warnings(), Is.All.Empty);
         ReplicatedUsers.Of(Cluster[1].Server.Context).TryFind("default", out AclRights? stored);
-        Assert.That(stored!.NeedsNoPassword, Is.EqualTo(!isSaved));
+        Assert.That(stored!.NeedsNoPassword, Is.EqualTo(isHeld && !isSaved));
 
         Cluster.Nodes.ToList().ForEach(node => node.Crash());
         Cluster.Nodes.ToList().ForEach(node => node.Start());
@@ -167,9 +167,9 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     }
 
     [Test]
-    public void ANodeWithoutThePasswordOfTheOthers_IsNotReady_AndSaysWhatToPutBack([Values] bool hasSnapshot)
+    public void InAHeldGroup_ANodeWithoutThePassword_IsNotReady_AndSaysWhatToPutBack([Values] bool hasSnapshot)
     {
-        Start(3, "requirepass old", options: "");
+        Start(3, "requirepass old", options: "", GroupVersion.OldestPeer);
         Administer("ACL SETUSER default -flushall");
         if (hasSnapshot)
             AskAll("SAVE");

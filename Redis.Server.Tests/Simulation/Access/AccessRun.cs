@@ -5,7 +5,8 @@ namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
 /// One seed of the model of users. An administrator grants and revokes, while clients with old and new passwords use
-/// all nodes, through one fault after another. The line of the user "cat" is also edited and removed.
+/// all nodes, through one fault after another. The line of the user "cat" is also edited and removed, and single nodes
+/// get old, missing and new files.
 /// </summary>
 internal sealed class AccessRun : IDisposable
 {
@@ -39,8 +40,6 @@ internal sealed class AccessRun : IDisposable
         };
         _cluster.Trace($"group version {_cluster.VersionLimit}, {options}");
     }
-
-    private bool EditsWin => _cluster.VersionLimit >= GroupVersion.EditedUsers;
 
     /// <returns>How many accesses and refusals were checked.</returns>
     /// <exception cref="SimulationException">A rule is broken.</exception>
@@ -99,7 +98,7 @@ internal sealed class AccessRun : IDisposable
         Settle();
         Action fault = Pick<Action>(
             Restart, Restart, RestartAll, Partition, Partition, Lag, Join, EditLines, EditLines,
-            BackUpOrRestore, BackUpOrRestore);
+            BackUpOrRestore, BackUpOrRestore, SwapFile, SwapFile);
         _cluster.Trace($"episode {fault.Method.Name}");
         fault();
         UseNodes();
@@ -170,31 +169,50 @@ internal sealed class AccessRun : IDisposable
         }
 
         ModelUser edited = line with { Passwords = [$"p{_model.Newest + 1}"] };
-        ModelUser? next = user switch
+        ModelUser next = user switch
         {
-            null => EditsWin ? edited with { IsStored = true, HasOwnPasswords = true } : null,
-            { HasOwnPasswords: true } when !EditsWin => user,
+            null => edited with { IsStored = true, HasOwnPasswords = true },
             _ => user with { Passwords = edited.Passwords },
         };
-        _model.Change(next is null ? _model.Users : _model.Users.SetItem("cat", next),
+        _model.Change(_model.Users.SetItem("cat", next),
             () => RestartWith(_model.Lines.SetItem("cat", edited), _cluster.Nodes));
 
         if (user is { IsStored: true } && _random.Next(2) == 0)
-        {
-            _model.Change(EditsWin ? _model.Users.Remove("cat") : _model.Users,
-                () => RestartWith(_model.Lines.Remove("cat"), _cluster.Nodes));
-        }
+            _model.Change(_model.Users.Remove("cat"), () => RestartWith(_model.Lines.Remove("cat"), _cluster.Nodes));
     }
 
-    /// <summary>Changes no user. Where edits win, the other nodes must not come to have that line.</summary>
+    /// <summary>Changes no user. The other nodes must not come to have that line.</summary>
     private void EditOneLine(ModelUser user)
     {
         SimulatedNode node = Pick(_cluster.Nodes);
         ImmutableSortedDictionary<string, ModelUser> lines = _model.Lines;
-        ModelUser other = EditsWin ? Pick(user, UserModel.Configured["cat"]) : user;
+        ModelUser other = Pick(user, UserModel.Configured["cat"]);
         RestartWith(lines.SetItem("cat", other), [node]); // as after CONFIG REWRITE, or with the first file
-        if (EditsWin)
-            RestartWith(lines, [node]);
+        RestartWith(lines, [node]);
+    }
+
+    /// <summary>Changes no user either, even while the node with the wrong file leads and takes snapshots.</summary>
+    private void SwapFile()
+    {
+        if (_cluster.VersionLimit < GroupVersion.StoredUsers)
+            return;
+
+        SimulatedNode node = Pick(_cluster.Nodes);
+        ImmutableSortedDictionary<string, ModelUser> lines = _model.Lines;
+        ImmutableSortedDictionary<string, ModelUser> wrong = Pick(
+            UserModel.Configured, lines.Clear(), lines.SetItem("ann", new ModelUser(["unused"], [], IsOn: false)));
+        RestartWith(wrong, [node]);
+        (_model.Lines, _cluster.Options) = (lines, OptionsOf(lines));
+        if (_cluster.Leader is var leader && leader != node)
+        {
+            BeginFault([.. _cluster.Nodes]);
+            leader.Connect().Pipeline("AUTH admin admin", $"RAFT.TRANSFER_LEADER {node.MemberId}");
+            Settle();
+        }
+
+        ChangeAndUse();
+        Settle();
+        RestartWith(lines, [node]);
     }
 
     private void RestartWith(ImmutableSortedDictionary<string, ModelUser> lines, IReadOnlyList<SimulatedNode> nodes)

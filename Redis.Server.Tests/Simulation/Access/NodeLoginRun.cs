@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Simulation;
 /// <summary>
 /// One seed of the model of users, for nodes that log in to each other with requirepass. An administrator sets, removes
 /// and saves that password, and all nodes restart with their files as they are. They must then elect a leader, and
-/// demand the password of their files.
+/// demand the password of their files. One node with an old or missing password changes nothing.
 /// </summary>
 internal sealed class NodeLoginRun : IDisposable
 {
@@ -19,6 +19,7 @@ internal sealed class NodeLoginRun : IDisposable
     // Empty stands for no password.
     private string _saved;
     private string _present;
+    private string _replaced = "";
 
     private NodeLoginRun(int seed, Action<string>? trace)
     {
@@ -67,7 +68,7 @@ internal sealed class NodeLoginRun : IDisposable
 
     private void Step(string newPassword)
     {
-        switch (_random.Next(10))
+        switch (_random.Next(12))
         {
             case 0 or 1:
                 Demand(_cluster.Nodes[_random.Next(_cluster.Nodes.Count)], "ACL SETUSER default -flushall");
@@ -81,10 +82,14 @@ internal sealed class NodeLoginRun : IDisposable
                 break;
             case 6:
                 DemandOfAll("CONFIG REWRITE");
+                _replaced = _saved == _present ? _replaced : _saved;
                 _saved = _present;
                 break;
             case 7:
                 DemandOfAll("SAVE");
+                break;
+            case 8 or 9 when _cluster.VersionLimit >= GroupVersion.StoredUsers && _present is not "":
+                SwapFile();
                 break;
             default:
                 RestartAll();
@@ -102,6 +107,28 @@ internal sealed class NodeLoginRun : IDisposable
         string[] replies = [.. _cluster.Nodes.Select(node => Ask(node, "CONFIG SET requirepass \"\""))];
         if (replies.All(reply => reply == "OK"))
             _present = "";
+    }
+
+    private void SwapFile()
+    {
+        DemandOfAll("CONFIG REWRITE");
+        _saved = _present;
+        _cluster.RunFor(100);
+        SimulatedNode node = _cluster.Followers[0];
+        string file = File.ReadAllText(node.ConfigFile!), wrong = _random.Next(2) == 0 ? _replaced : "";
+        foreach (string next in (string[])[$"requirepass \"{wrong}\"\n", file])
+        {
+            File.WriteAllText(node.ConfigFile!, next);
+            node.Restart();
+            AwaitLeader();
+            if (!node.IsLeader)
+                Demand(_cluster.Leader, $"RAFT.TRANSFER_LEADER {node.MemberId}");
+
+            AwaitLeader();
+            CheckPassword();
+            if (node.Call($"AUTH default \"{wrong}\"") == "OK")
+                throw new SimulationException("wrong password accepted", $"node {node.Id} has '{wrong}' in its file");
+        }
     }
 
     private void RestartAll()

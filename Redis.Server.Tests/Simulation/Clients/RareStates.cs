@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.PubSub;
@@ -37,6 +38,8 @@ internal static class RareStates
         yield return SubscribersPayload.Build(
             ReportKind.Complete, new ReportId(1, 1, 1), [(news, 1)], servesProxy: true);
 
+        yield return [EntryPayload.Pause, .. WritePause.Encode(until: 1, stamp: 1)];
+
         // The clause of this transaction is too old to decide, so it leaves a replicated watch.
         byte[] keys = new ByteBuilder().Put(0).PutFlag(true).PutWord("changes"u8).ToArray();
         yield return new ByteBuilder().Put(EntryPayload.Watched).Put((byte)0).Put(1L).Put(long.MaxValue).PutWord(keys)
@@ -51,5 +54,20 @@ internal static class RareStates
             Dictionary<string, UserLine> lines = new() { ["app"] = new(state, "nopass", "-@all", UserLine.Absent) };
             ReplicatedUsers.Of(engine.Context).Lines.Record(new LineAnnouncement(1, "cluster", ReadAt: 1, lines));
         }
+    }
+
+    /// <summary>Stores a user from a lone member's files, and retires its first password.</summary>
+    public static void StoreConfiguredUser(OracleEngine engine)
+    {
+        ReplicatedUsers users = ReplicatedUsers.Of(engine.Context);
+        users.Announced.Members = [1];
+        foreach (string password in (string[])[">old", ">new"])
+        {
+            UserLine line = UserLine.TryCreate(users.ParserWith(allChannelsByDefault: false), ["on", password])!;
+            Dictionary<string, UserLine> lines = new() { ["configured"] = line };
+            users.Proposals.Apply(new LineAnnouncement(1, "cluster", long.MaxValue, lines), shards: null);
+        }
+
+        users.Announced.Members = []; // the members come from Raft, and not from the snapshot's data
     }
 }

@@ -21,10 +21,23 @@ internal sealed record LineAnnouncement(
     /// <summary>Whether the member logs in to other nodes with requirepass.</summary>
     public bool LogsInWithRequirePass { get; init; }
 
+    /// <summary>Whether the member has just joined, so that its files are no change.</summary>
+    public bool HasJoined { get; init; }
+
+    /// <summary>The hash that CONFIG SET has given requirepass, empty if it has removed it, or else null.</summary>
+    public string? SetPassword { get; init; }
+
+    /// <summary>The log index of the last decision on the default user's passwords that CONFIG SET knew of.</summary>
+    public long SetAt { get; init; }
+
     public UserLine LineOf(string name) => Lines.GetValueOrDefault(name, UserLine.None);
 
+    /// <summary>Stands for a password's hash in the records, so that a backup has none that was replaced.</summary>
+    public static string Digest(string clusterId, string user, string hash) =>
+        AclPassword.Hash(AclText.Bytes($"{clusterId} {user} {hash}"))[..32];
+
     /// <summary>The part of an entry that follows its kind.</summary>
-    public byte[] Encode()
+    public byte[] Encode(int groupVersion)
     {
         ByteBuilder bytes = new ByteBuilder().Put(Node).PutWord(AclText.Bytes(ClusterId)).Put(ReadAt)
             .PutFlag(HasAllChannels).PutFlag(LogsInWithRequirePass).Put(Lines.Count);
@@ -34,6 +47,9 @@ internal sealed record LineAnnouncement(
             foreach (LinePart part in UserLine.Parts)
                 bytes.PutWord(AclText.Bytes(line[part]));
         }
+
+        if (groupVersion >= GroupVersion.StoredUsers)
+            bytes.PutFlag(HasJoined).PutWord(AclText.Bytes(SetPassword ?? UserLine.Withheld)).Put(SetAt);
 
         return bytes.ToArray();
     }
@@ -53,7 +69,15 @@ internal sealed record LineAnnouncement(
             lines[name] = new UserLine(Text(ref reader), Text(ref reader), Text(ref reader), Text(ref reader));
         }
 
-        return announcement;
+        if (reader.IsAtEnd)
+            return announcement;
+
+        return announcement with
+        {
+            HasJoined = reader.Byte() != 0,
+            SetPassword = Text(ref reader) is not UserLine.Withheld and var hash ? hash : null,
+            SetAt = reader.Long(),
+        };
 
         static string Text(ref ByteReader reader) => AclText.Decode(reader.Word());
     }

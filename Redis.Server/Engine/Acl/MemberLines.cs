@@ -8,12 +8,14 @@ namespace Redis.Server.Engine.Acl;
 /// <param name="Authored">The last settled value that came from an operator, and not from CONFIG REWRITE.</param>
 internal readonly record struct LineHistory(string Now, string Before, string Authored)
 {
+    public bool IsEdited => Now != Before;
+
     public static LineHistory Unchanged(string value) => new(value, value, value);
 }
 
 /// <summary>
 /// Records what each member's files say about the users, and whether that has changed since the user itself did.
-/// <see cref="LineEdits"/> draws the conclusions. Passwords are kept only as digests of their hashes, so a backup has
+/// <see cref="UserRules"/> draws the conclusions. Passwords are kept only as digests of their hashes, so a backup has
 /// none that was replaced. Replicated from <see cref="GroupVersion.EditedUsers"/> on; apply thread only.
 /// </summary>
 internal sealed class MemberLines
@@ -36,24 +38,46 @@ internal sealed class MemberLines
     public IEnumerable<(string User, LinePart Part)> Changed => Sorted(_members.Values
         .SelectMany(parts => parts.Where(one => one.Value.Now != one.Value.Before).Select(one => one.Key)).Distinct());
 
+    /// <summary>The users that some member's files define, or have defined.</summary>
+    public IEnumerable<string> Users => _members.Values.SelectMany(parts => parts.Keys).Select(key => key.User);
+
     public bool HasRecordOf(int node) => _members.ContainsKey(node);
+
+    /// <summary>The log index of the last change of that part of the stored user, or 0.</summary>
+    public long ChangedAt(string user, LinePart part) => _changedAt.GetValueOrDefault((user, part));
+
+    public LineHistory Get(int node, string user, LinePart part) =>
+        HistoryIn(_members.GetValueOrDefault(node) ?? [], (user, part));
+
+    public void Put(int node, string user, LinePart part, LineHistory history)
+    {
+        _members.TryAdd(node, []);
+        Store(_members[node], (user, part), history);
+        Generation = new object();
+    }
+
+    /// <summary>Drops the records if they have come with another cluster's snapshot.</summary>
+    public void BelongTo(string clusterId)
+    {
+        if (clusterId != _clusterId)
+            Clear();
+
+        _clusterId = clusterId;
+    }
 
     /// <summary>Null if the member has announced nothing yet, or has withheld this line.</summary>
     public LineHistory? Find(int node, string user, LinePart part) =>
         _members.TryGetValue(node, out Dictionary<(string, LinePart), LineHistory>? parts)
         && HistoryIn(parts, (user, part)) is { Now: not UserLine.Withheld } history ? history : null;
 
-    /// <summary>Whether <see cref="Record"/> would change nothing.</summary>
+    /// <summary>Whether <see cref="Record"/>, which serves group version 14, would change nothing.</summary>
     public bool Includes(LineAnnouncement announcement) => announcement.ClusterId == _clusterId
         && _members.TryGetValue(announcement.Node, out Dictionary<(string, LinePart), LineHistory>? parts)
         && KeysOf(announcement, parts).All(key => HistoryIn(parts, key).Now == ValueOf(announcement, key));
 
     public void Record(LineAnnouncement announcement)
     {
-        if (announcement.ClusterId != _clusterId)
-            Clear();
-
-        _clusterId = announcement.ClusterId;
+        BelongTo(announcement.ClusterId);
         bool isFirst = _members.TryAdd(announcement.Node, []);
         Dictionary<(string, LinePart), LineHistory> parts = _members[announcement.Node];
         foreach ((string, LinePart) key in KeysOf(announcement, parts))
@@ -82,10 +106,12 @@ internal sealed class MemberLines
         Update((user, part), static history => history with { Before = history.Now });
     }
 
+    public void ForgetChange(string user, LinePart part) => _changedAt.Remove((user, part));
+
     public void OnUserForgotten(string user)
     {
-        foreach (LinePart part in UserLine.Parts)
-            _changedAt.Remove((user, part));
+        foreach (LinePart part in Enum.GetValues<LinePart>())
+            ForgetChange(user, part);
     }
 
     public void ForgetFormerMembers(int[] members)
@@ -164,7 +190,7 @@ internal sealed class MemberLines
         LineAnnouncement announcement, Dictionary<(string, LinePart), LineHistory> parts) =>
         [.. parts.Keys.Union(from user in announcement.Lines.Keys from part in UserLine.Parts select (user, part))];
 
-    private static string ValueOf(LineAnnouncement announcement, (string User, LinePart Part) key)
+    public static string ValueOf(LineAnnouncement announcement, (string User, LinePart Part) key)
     {
         string value = announcement.LineOf(key.User)[key.Part];
         bool isSecret = key.Part is LinePart.Passwords or LinePart.RequirePass

@@ -7,16 +7,16 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Acl;
 
 /// <summary>
-/// The ACL users that were changed by ACL SETUSER and DELUSER through the log. They are identical on all nodes and
-/// saved in snapshots. A "local" user, in contrast, comes from a node's own configuration, and is hidden by a
-/// replicated user of the same name. Deleting that replicated user leaves a tombstone, which keeps the local user
-/// hidden.
+/// The ACL users in the log, which ACL SETUSER, ACL DELUSER and the members' files (<see cref="FileProposals"/>) have
+/// stored. They are identical on all nodes and saved in snapshots. A command that deletes a configured ("local") user
+/// leaves a tombstone, so that unchanged files do not bring it back.
 /// </summary>
 /// <param name="table">The command table that permissions refer to.</param>
 /// <param name="changed">Called on the apply thread with the name of each changed user.</param>
 internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed) : ISnapshotPart
 {
     private const string UsersField = "raft-users";
+    private const string FromFilesField = "raft-users-from-files";
     private const string RevisionField = "raft-users-revision";
     private const string LockedAtField = "raft-users-locked-at";
 
@@ -33,8 +33,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     private const string TombstoneMarker = "-";
 
     // Immutable, because network threads read it while the apply thread replaces it.
-    private volatile ImmutableSortedDictionary<string, ReplicatedUser> _users =
-        ImmutableSortedDictionary.Create<string, ReplicatedUser>(StringComparer.Ordinal);
+    private volatile ImmutableSortedDictionary<string, StoredUser> _users =
+        ImmutableSortedDictionary.Create<string, StoredUser>(StringComparer.Ordinal);
 
     private long _revision;
     private long _lockedAt;
@@ -51,7 +51,12 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     public MemberLines Lines { get; } = new();
 
+    public FileProposals Proposals => field ??= new FileProposals(this);
+
     public bool IsEmpty => _users.IsEmpty;
+
+    /// <summary>Raised when the members or their proposals may have changed, and after a snapshot.</summary>
+    public event Action? RecordsChanged;
 
     /// <summary>Raised after an edit of the files has changed a user's passwords, or switched it on or off.</summary>
     public event Action<string>? LoginEdited;
@@ -103,12 +108,17 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         Revision = 0;
     }
 
+    /// <summary>Thread-safe.</summary>
+    public StoredUser? Find(string name) => _users.GetValueOrDefault(name);
+
+    public void OnRecordsChanged() => RecordsChanged?.Invoke();
+
     /// <summary>
     /// Looks up a replicated user. For a deleted user, returns true with null <paramref name="rights"/>.
     /// </summary>
     public bool TryFind(string name, out AclRights? rights)
     {
-        bool found = _users.TryGetValue(name, out ReplicatedUser? user);
+        bool found = _users.TryGetValue(name, out StoredUser? user);
         rights = user?.Rights;
         return found;
     }
@@ -117,9 +127,6 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// Whether no command has changed a replicated user's passwords, so that those in a node's configuration apply.
     /// </summary>
     public bool InheritsPasswords(string name) => _users.GetValueOrDefault(name) is { InheritsPasswords: true };
-
-    /// <summary>Whether the user's stored passwords follow those that the members configure.</summary>
-    public bool FollowsMembers(string name) => Version() >= GroupVersion.RetiredPasswords && InheritsPasswords(name);
 
     /// <summary>Whether a node that has logged in with these rights can open a link.</summary>
     public bool AllowsLinks(AclRights rights) =>
@@ -133,10 +140,11 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     {
         Announced.ForgetFormerMembers();
         Lines.ForgetFormerMembers(Announced.Members);
+        Proposals.ForgetFormerMembers();
         List<Dictionary<string, string[]>> members = Announced.Parse();
-        foreach ((string name, ReplicatedUser user) in _users)
+        foreach ((string name, StoredUser user) in _users)
         {
-            ReplicatedUser settled = Settle(name, user, members);
+            StoredUser settled = Settle(name, user, members);
             if (settled != user)
             {
                 _users = _users.SetItem(name, settled);
@@ -152,6 +160,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public bool Rejects(string name, string hash, LoginNeeds needs) => _users.GetValueOrDefault(name) switch
     {
         null => needs.HasFlag(LoginNeeds.StoredUser),
+        { Rights: { } rights } when Proposals.HasRecords => !rights.Accepts(hash),
         { InheritsPasswords: true } when needs.HasFlag(LoginNeeds.OverriddenPasswords) => true,
         { Rights.IsEnabled: true, InheritsPasswords: true } when !needs.HasFlag(LoginNeeds.StoredPassword) => false,
         { Rights: { } rights } => !rights.Accepts(hash),
@@ -172,8 +181,10 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
             ? AclText.Bytes(denial.Reply(name, command)) : [];
     }
 
-    /// <summary>The names of all replicated users, including tombstones.</summary>
-    public IReadOnlyList<string> Names => [.. _users.Keys];
+    /// <summary>The names of the users that commands have changed, including tombstones.</summary>
+    public IReadOnlyList<string> Names => [.. _users.Where(user => !user.Value.IsFromFiles).Select(user => user.Key)];
+
+    public IEnumerable<string> NamesFromFiles => _users.Where(user => user.Value.IsFromFiles).Select(user => user.Key);
 
     /// <summary>Applies a user received from another shard group. Null rules mean that the user was deleted.</summary>
     public void Adopt(string name, string? rules, bool inheritsPasswords = false)
@@ -181,9 +192,17 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         // Nodes of either group may have a local user of this name in their configuration, so assume that there is a
         // local user to hide.
         if (rules is null)
+        {
             Delete(name, isLocal: true);
-        else
-            Set(name, AclRules.ForSerialized(table, Version()).Parse(rules), wasLocal: true, inheritsPasswords);
+            return;
+        }
+
+        // Passwords that come from files are each group's own.
+        AclRights rights = AclRules.ForSerialized(table, Version()).Parse(rules);
+        if (inheritsPasswords && InheritsPasswords(name) && Proposals.IsConfigured(name))
+            rights = rights.WithPasswords(_users[name].Rights!.Passwords);
+
+        Set(name, rights, wasLocal: true, inheritsPasswords);
     }
 
     /// <summary>
@@ -200,13 +219,34 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// </summary>
     public void Set(string name, AclRights rights, bool wasLocal, bool inheritsPasswords = false)
     {
-        bool hidesLocal = wasLocal || (_users.TryGetValue(name, out ReplicatedUser? known) && known.HidesLocal);
-        ReplicatedUser user = new(rights, hidesLocal, inheritsPasswords);
+        bool hidesLocal = wasLocal || (_users.TryGetValue(name, out StoredUser? known) && known.HidesLocal);
+        StoredUser user = new(rights, hidesLocal, inheritsPasswords);
         Replace(name, Settle(name, user, inheritsPasswords ? Announced.Parse() : []));
         PublishChange(name);
     }
 
-    /// <summary>Gives a replicated user the rights of its edited line. Null deletes the user.</summary>
+    /// <summary>Stores what the members' files have decided. Null deletes the user.</summary>
+    public void StoreVote(string name, AclRights? rights)
+    {
+        StoredUser? before = Find(name);
+        StoredUser? after = (before, rights) switch
+        {
+            (null or { IsFromFiles: true }, null) => null,
+            (null, _) => new StoredUser(rights, HidesLocal: true, InheritsPasswords: true) { IsFromFiles = true },
+            (_, null) => new StoredUser(Rights: null, HidesLocal: true),
+            _ => before with { Rights = rights, HidesLocal = true },
+        };
+        Proposals.OnUserChanging(name, before, after);
+        _users = after is null ? _users.Remove(name) : _users.SetItem(name, after);
+        PublishChange(name);
+        if (before?.Rights is { } former && rights is not null
+            && (!former.HasCredentialsOf(rights) || former.IsEnabled != rights.IsEnabled))
+        {
+            LoginEdited?.Invoke(name);
+        }
+    }
+
+    /// <summary>At group version 14, gives a user the rights of its edited line. Null deletes the user.</summary>
     public void ApplyEdit(string name, AclRights? rights)
     {
         // The tombstone or the stored passwords keep a node that gets its old file back from using that.
@@ -228,12 +268,13 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// <param name="isLocal">Whether nodes configure a local user of this name, so that a tombstone is needed.</param>
     public bool Delete(string name, bool isLocal)
     {
-        bool isReplicated = _users.TryGetValue(name, out ReplicatedUser? user);
+        isLocal |= Proposals.IsConfigured(name);
+        bool isReplicated = _users.TryGetValue(name, out StoredUser? user);
         bool exists = isReplicated ? !user!.IsTombstone : isLocal;
         if (!exists)
             return false;
 
-        Replace(name, isLocal || user!.HidesLocal ? new ReplicatedUser(Rights: null, HidesLocal: true) : null);
+        Replace(name, isLocal || user!.HidesLocal ? new StoredUser(Rights: null, HidesLocal: true) : null);
         PublishChange(name);
         return true;
     }
@@ -275,7 +316,13 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     {
         Announced.Restore(extras);
         Lines.Restore(extras);
-        ReplaceAllUsers(ParseUsers(extras, GroupVersion.Newest, [.. LinesOf(extras, NarrowedField)]), time: 0);
+        Proposals.Restore(extras);
+        HashSet<string> narrowed = [.. LinesOf(extras, NarrowedField)];
+        Dictionary<string, StoredUser> users = ParseUsers(extras, GroupVersion.Newest, narrowed);
+        foreach ((string name, StoredUser user) in ParseUsers(extras, GroupVersion.Newest, narrowed, FromFilesField))
+            users[name] = user with { InheritsPasswords = true, IsFromFiles = true };
+
+        ReplaceAllUsers(users, time: 0);
         Volatile.Write(ref _lockedAt, Number(LockedAtField));
         Revision = Number(RevisionField);
 
@@ -285,7 +332,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public void RestoreBackup(RdbExtras extras)
     {
         // Earlier releases apply this entry too.
-        Dictionary<string, ReplicatedUser> restored = ParseUsers(extras, Version(), narrowed: []);
+        Dictionary<string, StoredUser> restored = ParseUsers(extras, Version(), narrowed: []);
         if (Version() >= GroupVersion.RetiredPasswords)
             KeepPresentPasswords(restored, LocksOutPeers(restored, Announced.PeerPasswords));
 
@@ -314,13 +361,13 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
             yield break;
 
         RdbExtras extras = new() { { UsersField, exported[0] }, { InheritingField, exported[1] } };
-        Dictionary<string, ReplicatedUser> backup = ParseUsers(extras, Version(), narrowed: []);
-        Dictionary<string, ReplicatedUser> restored = new(backup);
+        Dictionary<string, StoredUser> backup = ParseUsers(extras, Version(), narrowed: []);
+        Dictionary<string, StoredUser> restored = new(backup);
         bool keepsDefault = LocksOutPeers(backup, peerPasswords);
         KeepPresentPasswords(restored, keepsDefault);
-        foreach (string name in backup.Keys.Union(_users.Keys).Order(StringComparer.Ordinal))
+        foreach (string name in backup.Keys.Union(Names).Order(StringComparer.Ordinal))
         {
-            ReplicatedUser? saved = backup.GetValueOrDefault(name), next = restored.GetValueOrDefault(name);
+            StoredUser? saved = backup.GetValueOrDefault(name), next = restored.GetValueOrDefault(name);
             KeptPart? part = (saved, next) switch
             {
                 _ when keepsDefault && name == AclUser.DefaultName => KeptPart.LoginOfNodes,
@@ -336,8 +383,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         }
     }
 
-    private static ReplicatedUser Settle(
-        string name, ReplicatedUser user, List<Dictionary<string, string[]>> members) =>
+    private static StoredUser Settle(
+        string name, StoredUser user, List<Dictionary<string, string[]>> members) =>
         user is { InheritsPasswords: true, Rights: { } stored }
             ? user with { Rights = MemberPasswords.Settle(name, stored, members) } : user;
 
@@ -345,44 +392,45 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// Where a backup leaves a user or its passwords to the configuration, the present ones stay. The nodes cannot
     /// return to their files instead, because some may have read theirs again since CONFIG REWRITE, and others not.
     /// </summary>
-    private void KeepPresentPasswords(Dictionary<string, ReplicatedUser> restored, bool keepsDefault)
+    private void KeepPresentPasswords(Dictionary<string, StoredUser> restored, bool keepsDefault)
     {
         if (keepsDefault)
             restored.Remove(AclUser.DefaultName);
 
         List<Dictionary<string, string[]>> members = Announced.Parse();
-        foreach ((string name, ReplicatedUser present) in _users)
+        foreach ((string name, StoredUser present) in _users)
         {
             // An open default user has no password to keep, so requirepass may apply again.
             bool isConfigured = name == AclUser.DefaultName
                 ? keepsDefault || present.Rights is not { NeedsNoPassword: true, IsEnabled: true }
-                : members.Exists(users => users.ContainsKey(name));
-            ReplicatedUser? saved = restored.GetValueOrDefault(name);
+                : members.Exists(users => users.ContainsKey(name)) || Proposals.IsConfigured(name);
+            isConfigured |= present.IsFromFiles;
+            StoredUser? saved = restored.GetValueOrDefault(name);
             if (isConfigured && (saved is null || (saved.InheritsPasswords && present.IsTombstone)))
             {
                 restored[name] = present;
             }
             else if (saved is { InheritsPasswords: true } && present.Rights is { NeedsNoPassword: false } rights)
             {
-                restored[name] = new ReplicatedUser(saved.Rights!.WithCredentials(rights.Passwords, isOpen: false),
+                restored[name] = new StoredUser(saved.Rights!.WithCredentials(rights.Passwords, isOpen: false),
                     saved.HidesLocal || present.HidesLocal, present.InheritsPasswords);
             }
         }
 
-        foreach ((string name, ReplicatedUser user) in restored.ToArray())
+        foreach ((string name, StoredUser user) in restored.ToArray())
             restored[name] = Settle(name, user, members);
     }
 
-    private bool LocksOutPeers(Dictionary<string, ReplicatedUser> users, IEnumerable<string> peerPasswords) =>
+    private bool LocksOutPeers(Dictionary<string, StoredUser> users, IEnumerable<string> peerPasswords) =>
         users.GetValueOrDefault(AclUser.DefaultName) is { Rights: { } rights } user && peerPasswords.Any(
             hash => !AllowsLinks(rights) || !(user.InheritsPasswords ? rights.IsEnabled : rights.Accepts(hash)));
 
-    private static string MarkerOf(ReplicatedUser user) =>
+    private static string MarkerOf(StoredUser user) =>
         user.IsTombstone ? TombstoneMarker
         : user.HidesLocal ? HidesLocalMarker
         : PlainMarker;
 
-    private static bool Differs(LinePart part, ReplicatedUser? before, ReplicatedUser after)
+    private static bool Differs(LinePart part, StoredUser? before, StoredUser after)
     {
         if (before?.Rights is not { } former || after.Rights is not { } rights)
             return before is null || before.IsTombstone != after.IsTombstone;
@@ -396,17 +444,22 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     }
 
     /// <summary>Stores a user. Null removes it without a tombstone.</summary>
-    private void Replace(string name, ReplicatedUser? user)
+    private void Replace(string name, StoredUser? user)
     {
         DateChange(name, user);
         _users = user is null ? _users.Remove(name) : _users.SetItem(name, user);
     }
 
     /// <summary>Records which parts of a user are about to change, because earlier edits of these must lose.</summary>
-    private void DateChange(string name, ReplicatedUser? after)
+    private void DateChange(string name, StoredUser? after)
     {
         if (Version() < GroupVersion.EditedUsers)
             return;
+
+        StoredUser? before = Find(name);
+        Proposals.OnUserChanging(name, before, after);
+        if (after is null || (after.InheritsPasswords && before is { InheritsPasswords: false }))
+            Proposals.Reopen(name);
 
         if (after is null)
         {
@@ -414,13 +467,14 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
             return;
         }
 
-        foreach (LinePart part in UserLine.Parts.Where(part => Differs(part, _users.GetValueOrDefault(name), after)))
+        foreach (LinePart part in UserLine.Parts.Where(part => Differs(part, before, after)))
             Lines.OnUserChanged(name, part, EntryIndex());
     }
 
     private void SaveAnnouncements(RdbExtras extras)
     {
         Announced.Save(extras);
+        Proposals.Save(extras);
         if (Version() >= GroupVersion.EditedUsers)
             Lines.Save(extras);
     }
@@ -467,19 +521,24 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     private void SaveUsers(RdbExtras extras)
     {
-        StringBuilder text = new();
-        foreach ((string name, ReplicatedUser user) in _users)
-        {
-            text.Append(name).Append(' ').Append(MarkerOf(user)).Append(' ');
-            text.Append(user.Rights is { } rights ? AclText.Rules(rights) : "").Append('\n');
-        }
-
-        if (text.Length > 0)
-            extras.Add(UsersField, AclText.Bytes(text.ToString()));
-
-        string inheriting = string.Concat(_users.Keys.Where(InheritsPasswords).Select(name => $"{name} "));
+        SaveLines(UsersField, Names);
+        SaveLines(FromFilesField, NamesFromFiles);
+        string inheriting = string.Concat(Names.Where(InheritsPasswords).Select(name => $"{name} "));
         if (inheriting.Length > 0)
             extras.Add(InheritingField, AclText.Bytes(inheriting));
+
+        void SaveLines(string field, IEnumerable<string> names)
+        {
+            StringBuilder text = new();
+            foreach (string name in names)
+            {
+                text.Append(name).Append(' ').Append(MarkerOf(_users[name])).Append(' ');
+                text.Append(_users[name].Rights is { } rights ? AclText.Rules(rights) : "").Append('\n');
+            }
+
+            if (text.Length > 0)
+                extras.Add(field, AclText.Bytes(text.ToString()));
+        }
     }
 
     private void SaveNarrowed(RdbExtras extras)
@@ -493,37 +552,30 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
             extras.Add(NarrowedField, AclText.Bytes(text));
     }
 
-    private Dictionary<string, ReplicatedUser> ParseUsers(RdbExtras extras, int groupVersion, HashSet<string> narrowed)
+    private Dictionary<string, StoredUser> ParseUsers(
+        RdbExtras extras, int groupVersion, HashSet<string> narrowed, string field = UsersField)
     {
         AclRules rules = AclRules.ForSerialized(table, groupVersion);
         HashSet<string> inheriting = groupVersion >= GroupVersion.CurrentPasswords
             ? [.. AclText.Decode(extras.Find(InheritingField) ?? []).Split(' ').SkipLast(1)] : [];
-        Dictionary<string, ReplicatedUser> users = [];
-        foreach (string line in LinesOf(extras, UsersField))
+        Dictionary<string, StoredUser> users = [];
+        foreach (string line in LinesOf(extras, field))
         {
             if (line.Split(' ', 3) is not [var name, var marker, var text])
-                throw new FormatException($"{UsersField} has an unknown format");
+                throw new FormatException($"{field} has an unknown format");
 
             AclRights? rights = marker == TombstoneMarker ? null : MarkNarrowed(name, rules.Parse(text), narrowed);
-            users[name] = new ReplicatedUser(rights, HidesLocal: marker != PlainMarker, inheriting.Contains(name));
+            users[name] = new StoredUser(rights, HidesLocal: marker != PlainMarker, inheriting.Contains(name));
         }
 
         return users;
     }
 
-    private void ReplaceAllUsers(Dictionary<string, ReplicatedUser> users, long time)
+    private void ReplaceAllUsers(Dictionary<string, StoredUser> users, long time)
     {
         string[] names = [.. _users.Keys.Union(users.Keys)];
         _users = _users.Clear().AddRange(users);
         foreach (string name in names)
             ReportChange(name, time);
-    }
-
-    /// <param name="Rights">Null for a tombstone.</param>
-    /// <param name="HidesLocal">Whether some node's configuration might have a local user of the same name.</param>
-    /// <param name="InheritsPasswords">Whether its passwords apply only on nodes that configure none.</param>
-    private sealed record ReplicatedUser(AclRights? Rights, bool HidesLocal, bool InheritsPasswords = false)
-    {
-        public bool IsTombstone => Rights is null;
     }
 }

@@ -18,6 +18,8 @@ internal sealed class ReplicatedState(CommandContext context)
 
     public ScriptClock ScriptClock { get; } = new();
 
+    public WritePause Pause { get; } = new();
+
     public ChangeStream Changes { get; } = new(context);
 
     /// <summary>

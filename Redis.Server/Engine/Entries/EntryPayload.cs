@@ -56,6 +56,17 @@ internal static class EntryPayload
     /// </summary>
     public const byte MemberLines = 63;
 
+    /// <summary>
+    /// Like <see cref="MemberLines"/>, but with all lines, which are proposals (<see cref="Acl.FileProposals"/>).
+    /// Requires <see cref="Formats.GroupVersion.StoredUsers"/>.
+    /// </summary>
+    public const byte MemberFiles = 64;
+
+    /// <summary>
+    /// Begins or ends a <see cref="Commands.WritePause"/>. Requires <see cref="Formats.GroupVersion.LoggedPauses"/>.
+    /// </summary>
+    public const byte Pause = 65;
+
     /// <summary>Keys to evict (<see cref="EvictionPayload"/>).</summary>
     public const byte Eviction = 61;
 

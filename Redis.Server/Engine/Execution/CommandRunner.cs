@@ -81,11 +81,14 @@ internal sealed class CommandRunner
     public long BookkeepingEntries { get; set; }
 
     /// <summary>
-    /// The next time at which a key expires or a blocked command times out; long.MaxValue if there is none. Both events
-    /// change the state, so a log entry must be proposed at that time.
+    /// The next time at which a key expires, a blocked command times out or a pause ends; long.MaxValue if there is
+    /// none. These events change the state, so a log entry must be proposed at that time.
     /// </summary>
     public long NextDueTime => Math.Min(
-        _context.Databases.Blocked.NextDueTime, ExpiresActively ? _context.Databases.EarliestExpiry : long.MaxValue);
+        Math.Min(_context.Databases.Blocked.NextDueTime, IsPaused ? _context.State.Pause.Until : long.MaxValue),
+        ExpiresActively ? _context.Databases.EarliestExpiry : long.MaxValue);
+
+    private bool IsPaused => _context.State.Pause.Until > _context.Now;
 
     /// <summary>
     /// Whether applying an entry also deletes expired keys that no command has accessed. Under REPLICAOF (IsReplica),
@@ -185,7 +188,7 @@ internal sealed class CommandRunner
         _context.Step.BeginApply(entry, time, ordinal);
 
         // A transaction with watched keys evicts later, in CheckWatchesAndEvict, because it may evict one of them.
-        if (request.Watched.IsEmpty)
+        if (request.Watched.IsEmpty && !IsHeldByPause(request))
             _memory.EvictFor(request, watchedKeys: default, out _);
 
         _memory.UpdateIsFull();
@@ -396,6 +399,12 @@ internal sealed class CommandRunner
         if (request.User is { } user && !_rights.Allows(payload, user))
             return;
 
+        if (!request.HasToken && IsHeldByPause(request))
+        {
+            _context.Reply.Error(WritePause.Error);
+            return;
+        }
+
         if (isTransaction && !request.Watched.IsEmpty && !CheckWatchesAndEvict(request))
             return;
 
@@ -470,6 +479,8 @@ internal sealed class CommandRunner
         // the cluster has since become read-only or run out of memory.
         if (_context.State.WriteGuard is { IsReadOnly: true } guard && _commands.Any(payload, guard.Forbids))
             _context.Reply.Error(Errors.ReadOnly);
+        else if (IsHeldByPause(request))
+            _context.Reply.Error(WritePause.Error);
         else if (LacksReplicas(payload))
             _context.Reply.Error(Errors.NoReplicas);
         else if (_memory.LacksMemoryWithToken(request))
@@ -477,6 +488,15 @@ internal sealed class CommandRunner
         else if (AdmitOrRedirect(request))
             ExecuteAndStoreReply(request, once, client);
     }
+
+    /// <summary>Whether a request may change the data during a pause. A message changes none, so it passes.</summary>
+    private bool IsHeldByPause(in PreparedRequest request) => IsPaused && _context.Step.IsApplying
+        && request.Payload.Span[0] is EntryPayload.Command or EntryPayload.Transaction
+        && _commands.Aggregate<bool>(request.Payload.Span, (any, command, args) => any || MayWrite(command, args));
+
+    private bool MayWrite(Command command, CommandArgs args) => command is ScriptCommand script
+        ? script.MayWrite && script.Accepts(args.Count) && !script.RunsDuringWritePause(_scripts, args)
+        : command.ChangesKeys;
 
     private bool LacksReplicas(ReadOnlySpan<byte> payload) =>
         _context.Request.Flags.LacksReplicas && _commands.Any(payload, static command => command.ChangesKeys);

@@ -37,7 +37,7 @@ internal static class EngineState
             new DataOptionsPart(context), new GroupVersionPart(context), new StoredRepliesPart(context.Databases),
             Scripts.Of(context).Libraries, // after the group version, by whose rules their code may have to run
             context.State.ReplicatedWatches, context.Databases.RecentChanges, SubscriberCounts.Of(context),
-            context.Budget.Members, context.State.ScriptClock, context.State.Changes,
+            context.Budget.Members, context.State.ScriptClock, context.State.Changes, context.State.Pause,
         ];
 
         // These entries are not client requests. Each kind has a function that applies it, and one that tells whether

@@ -47,6 +47,13 @@ internal sealed class InternalEntryRunner(CommandContext context, CommandRunner 
             case EntryPayload.MemberLines:
                 new LineEdits(context, LineAnnouncement.Decode(payload[1..])).Apply();
                 break;
+            case EntryPayload.Pause:
+                context.State.Pause.Apply(payload[1..]);
+                break;
+            case EntryPayload.MemberFiles:
+                ReplicatedUsers.Of(context).Proposals.Apply(
+                    LineAnnouncement.Decode(payload[1..]), context.State.SharedItemObserver);
+                break;
             case byte kind when context.State.EntryKinds.TryGetValue(kind, out EntryKind? registered):
                 if (kind == EntryPayload.Subscribers)
                     runner.BookkeepingEntries++;

@@ -42,7 +42,8 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
     public void LogInMember(ClientConnection client, ReadOnlySpan<byte> userName, ReadOnlySpan<byte> password)
     {
         AclUser peerUser = peerCredentials.Create(userName);
-        client.Info.Logins.LogIn(peerUser, peerUser, AclPassword.Hash(password), isObserver: false);
+        string hash = password.IsEmpty ? "" : AclPassword.Hash(password);
+        client.Info.Logins.LogIn(peerUser, peerUser, hash, isObserver: false);
     }
 
     /// <summary>

@@ -102,7 +102,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
 
     /// <summary>
     /// A restart of Redis ends every login with a replaced password. Here such clients could log in again until the
-    /// last member had restarted. An unconfirmed login is left to its barrier.
+    /// group had decided. A node whose files still had the password has yet to restart, and an unconfirmed login is
+    /// left to its barrier.
     /// </summary>
     private void OnLoginEdited(string name)
     {
@@ -110,7 +111,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         {
             ClientLogin login = client.Info.Logins.Current;
             bool isLoggedIn = login.State is LoginState.Confirmed or LoginState.Admitted;
-            if (isLoggedIn && login.User.Name == name && !login.IsStillValid)
+            if (isLoggedIn && login.User.Name == name && !login.IsStillValid && !login.IsConfigured)
                 client.End(ConnectionState.Killed);
         }
     }
@@ -139,7 +140,10 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
 
         bool inheritsPassword =
             users.Replicated.InheritsPasswords(user.Name) && users.ConfiguredPasswordsOf(user.Name).Count > 0;
-        if (users.IsReplicated(user.Name) && !inheritsPassword)
+        bool isLockedInLog = users.IsGoverned
+            ? users.Replicated.Find(user.Name)?.Rights is { NeedsNoPassword: false } or { IsEnabled: false }
+            : users.IsReplicated(user.Name) && !inheritsPassword;
+        if (isLockedInLog)
             return null; // the stored user refuses these clients
 
         return group.IsReplayingLog ? long.MinValue : changedAt;

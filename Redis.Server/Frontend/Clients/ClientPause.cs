@@ -34,12 +34,20 @@ internal readonly record struct PauseSpan(PauseKind Kind, long Until)
 /// </summary>
 internal sealed class ClientPause : IDisposable
 {
+    private const long MaxTailMilliseconds = 1000;
+
     private readonly Lock _lock = new();
     private readonly ITimer _timer;
     private Completion _eased = new();
     private volatile PauseKind _kind;
     private PauseSpan _requested;
+    private PauseSpan _logged;
     private PauseSpan _drain;
+
+    // The log releases the writes a moment after a pause of all commands has ended. The other requests wait for that,
+    // so that none overtakes them.
+    private PauseSpan _tail;
+    private bool _isTailDue;
     private int _pausedClients;
 
     public ClientPause(PauseDoubt doubt)
@@ -51,7 +59,7 @@ internal sealed class ClientPause : IDisposable
     /// <summary>Holds writes back while there may be a pause of which this node does not know.</summary>
     public PauseDoubt Doubt { get; }
 
-    /// <summary>The stricter of the two pauses.</summary>
+    /// <summary>The strictest of the pauses.</summary>
     public PauseKind Kind => _kind;
 
     /// <summary>The pause that CLIENT PAUSE has begun.</summary>
@@ -61,6 +69,16 @@ internal sealed class ClientPause : IDisposable
         {
             lock (_lock)
                 return _requested;
+        }
+    }
+
+    /// <summary>The pause of the group. After a restart of all nodes, only the log knows of it.</summary>
+    public PauseSpan OfGroup
+    {
+        get
+        {
+            lock (_lock)
+                return Stricter(_requested, _logged);
         }
     }
 
@@ -81,6 +99,19 @@ internal sealed class ClientPause : IDisposable
     {
         lock (_lock)
             _requested = _requested.With(kind, milliseconds);
+
+        Update();
+    }
+
+    /// <summary>Sets how long the log will still refuse writes (<see cref="PauseLog"/>).</summary>
+    public void SetLogged(long milliseconds)
+    {
+        lock (_lock)
+        {
+            _logged = default(PauseSpan).With(PauseKind.Write, milliseconds);
+            if (milliseconds <= 0)
+                _tail = default;
+        }
 
         Update();
     }
@@ -114,14 +145,24 @@ internal sealed class ClientPause : IDisposable
 
     public void Dispose() => _timer.Dispose();
 
+    private static PauseSpan Stricter(PauseSpan first, PauseSpan second) =>
+        first.KindNow >= second.KindNow ? first : second;
+
     private void Update()
     {
         Completion? eased = null;
         lock (_lock)
         {
-            PauseKind requested = _requested.KindNow, drain = _drain.KindNow;
-            (PauseKind kind, PauseSpan stricter) = requested > drain ? (requested, _requested) : (drain, _drain);
-            if (kind != PauseKind.None)
+            bool holdsAll = _requested.KindNow == PauseKind.All;
+            if (_isTailDue && !holdsAll)
+                _tail = default(PauseSpan).With(PauseKind.All, Math.Min(_logged.MillisecondsLeft, MaxTailMilliseconds));
+
+            _isTailDue = holdsAll;
+
+            // If the stricter span has ended just now, a weaker one may not have, so the timer must still fire.
+            PauseSpan stricter = Stricter(Stricter(_drain, _tail), Stricter(_requested, _logged));
+            PauseKind kind = stricter.KindNow;
+            if (kind != PauseKind.None || _kind != PauseKind.None)
                 _timer.Change(TimeSpan.FromMilliseconds(stricter.MillisecondsLeft), Timeout.InfiniteTimeSpan);
 
             if (kind < _kind)

@@ -7,8 +7,9 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
-/// Makes CLIENT PAUSE and CLIENT UNPAUSE hold at all members, because each takes writes. They bypass the log, so that
-/// they work without a majority. <see cref="Run"/> and <see cref="Receive"/> are called on the apply thread.
+/// Makes CLIENT PAUSE and CLIENT UNPAUSE hold at all members, because each takes writes. The connected members get a
+/// message, which needs no majority, and lets them finish their writes. An entry then binds the others too
+/// (<see cref="PauseLog"/>). <see cref="Run"/> and <see cref="Receive"/> are called on the apply thread.
 /// </summary>
 /// <remarks>
 /// The verb is <c>PAUSE milliseconds kind stamp [AGAIN]</c>, and the kind None ends a pause. A member that was down has
@@ -20,8 +21,10 @@ namespace Redis.Server.Frontend.Clients;
 /// </para>
 /// </remarks>
 internal sealed class GroupPause(
-    ClientPause pause, IGroupView group, GroupClients groupClients, RaftSection options, ILogger logger)
+    ClientPause pause, PauseLog log, IGroupView group, GroupClients groupClients, RaftSection options, ILogger logger)
 {
+    private const string NoMajority = "TIMEOUT no majority has confirmed the command, but it holds at this node";
+
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
     // Never taken under the consensus lock, because listing the members takes that lock.
@@ -43,23 +46,27 @@ internal sealed class GroupPause(
     public LocalResult Run(
         ClientConnection client, PauseKind kind, long milliseconds, RespWriter reply, ClientCall call)
     {
-        List<byte[]> words;
+        long stamp;
+        PauseSpan span;
         lock (_lock)
         {
-            Apply(kind, milliseconds, Math.Max(_stamp + 1, Platform.UnixMilliseconds));
-            words = Words(kind, milliseconds, _stamp);
+            stamp = NextStamp();
+            Apply(kind, milliseconds, stamp);
+            span = pause.Requested;
         }
 
-        if (call == ClientCall.Direct && groupClients.Peers.Any())
-            return groupClients.Ask(client, words, isEnough: static _ => false, WriteOutcome);
+        bool waits = call == ClientCall.Direct && (log.IsNeeded || groupClients.Peers.Any());
+        groupClients.Ask(Words(kind, milliseconds, stamp), isEnough: static _ => false, options.ConnectionTimeout,
+            replies => _ = ConcludeAsync(waits ? client : null, replies, span, stamp));
+        if (waits)
+            return LocalResult.Deferred;
 
-        groupClients.Tell(groupClients.Peers, words);
         reply.Ok();
         return LocalResult.Replied;
     }
 
     /// <summary>Runs another member's verb, which is the second argument.</summary>
-    public LocalResult Receive(CommandArgs args, RespWriter reply)
+    public LocalResult Receive(ClientConnection peer, CommandArgs args, RespWriter reply)
     {
         if (args.Count is not (5 or 6) || !Numbers.TryParseInteger(args[2], out long milliseconds)
             || !Numbers.TryParseInteger(args[3], out long kind) || !IsKind(kind)
@@ -68,21 +75,23 @@ internal sealed class GroupPause(
             return reply.Fail(Errors.Syntax);
         }
 
+        bool isRepetition = args.Count == 6;
         lock (_lock)
+            Learn((PauseKind)kind, milliseconds, stamp, isRepetition);
+
+        if (isRepetition || (PauseKind)kind == PauseKind.None || !log.IsNeeded)
         {
-            Learn((PauseKind)kind, milliseconds, stamp, isRepetition: args.Count == 6);
-            PauseSpan state = pause.Requested;
-            reply.ArrayHeader(3);
-            reply.Integer(state.MillisecondsLeft);
-            reply.Integer((long)state.KindNow);
-            reply.Integer(_stamp);
+            WriteState(reply);
+            return LocalResult.Replied;
         }
 
-        return LocalResult.Replied;
+        _ = ReplyAfterWritesAsync(peer);
+        return LocalResult.Deferred;
     }
 
     public void OnTick()
     {
+        log.OnTick();
         if (pause.Doubt.OnTick() is { } inquiry)
             _ = InquireAsync(inquiry);
 
@@ -106,13 +115,69 @@ internal sealed class GroupPause(
     private static List<byte[]> Repetition(PauseSpan state, long stamp) =>
         [.. Words(state.Kind, state.MillisecondsLeft, stamp), [.. "AGAIN"u8]];
 
-    private static void WriteOutcome(List<MemberReply> replies, RespWriter writer)
+    private static void WriteOutcome(List<MemberReply> replies, bool isLogged, RespWriter writer)
     {
         int[] silent = [.. replies.Where(static one => one.Reply is null).Select(static one => one.Member.Id).Order()];
-        if (silent.Length == 0)
-            writer.Ok();
-        else
+        if (silent.Length > 0)
             writer.Error($"TIMEOUT these nodes have not confirmed the command: {string.Join(", ", silent)}");
+        else if (!isLogged)
+            writer.Error(NoMajority);
+        else
+            writer.Ok();
+    }
+
+    private long NextStamp() => Math.Max(Math.Max(_stamp, log.Stamp) + 1, Platform.UnixMilliseconds);
+
+    private void WriteState(RespWriter reply)
+    {
+        lock (_lock)
+        {
+            PauseSpan state = pause.Requested;
+            reply.ArrayHeader(3);
+            reply.Integer(state.MillisecondsLeft);
+            reply.Integer((long)state.KindNow);
+            reply.Integer(_stamp);
+        }
+    }
+
+    private async Task ReplyAfterWritesAsync(ClientConnection peer)
+    {
+        await log.FlushWritesAsync().ConfigureAwait(false);
+        peer.Complete(WriteState);
+    }
+
+    /// <summary>Logs a command that the connected members have got, and answers its client, if that waits.</summary>
+    private async Task ConcludeAsync(ClientConnection? client, List<MemberReply> replies, PauseSpan span, long stamp)
+    {
+        long awaitedUntil = Platform.TickCount + (long)options.ConnectionTimeout.TotalMilliseconds;
+        Task<bool> logging = LogAsync(span, stamp, awaitedUntil).WaitAsync(options.ConnectionTimeout, Platform.Time);
+        await ((Task)logging).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        bool isLogged = logging is { IsCompletedSuccessfully: true, Result: true };
+        client?.Complete(writer => WriteOutcome(replies, isLogged, writer));
+    }
+
+    /// <summary>Goes on after the client's timeout, until a later command or the end of the pause.</summary>
+    private async Task<bool> LogAsync(PauseSpan span, long stamp, long awaitedUntil)
+    {
+        while (log.IsNeeded)
+        {
+            bool isCommitted = await log.TryCommitAsync(span, stamp).ConfigureAwait(false);
+            lock (_lock)
+            {
+                bool isAwaited = Platform.TickCount < awaitedUntil;
+                bool isOver = !isAwaited && !log.IsPaused && Platform.TickCount >= _repeatsUntil;
+                if (stamp != _stamp || isOver || (isCommitted && (log.Stamp == stamp || !isAwaited)))
+                    return isCommitted;
+
+                // This node had missed an earlier command, whose node's clock is ahead.
+                if (isCommitted)
+                    stamp = _stamp = NextStamp();
+            }
+
+            await Platform.Delay(options.PeriodicInterval).ConfigureAwait(false);
+        }
+
+        return true;
     }
 
     private void Learn(PauseKind kind, long milliseconds, long stamp, bool isRepetition)

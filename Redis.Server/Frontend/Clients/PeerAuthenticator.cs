@@ -34,6 +34,9 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
     public bool TryAnswerLogin(
         ClientConnection client, Command? command, CommandArgs args, ReadOnlySpan<byte> following)
     {
+        if (command == PeerHandshake.Row)
+            return TryRefuseMemberWithoutLogin(client, args);
+
         // A node sends "AUTH user password" to a regular port. ModulePort is an extra one, such as Sentinel's.
         bool isAuthWithUser = command is LocalCommand { Role: LocalRole.Auth } && args.Count == 3;
         if (!isAuthWithUser || client.Info.ModulePort is not null)
@@ -44,17 +47,21 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
         if (!userName.SequenceEqual(ByteText.Encode(options.Raft.ClusterUser)))
             return false;
 
+        // The other members accept this node's edited password only once the group has it. Until then it uses theirs.
+        if (!IsOwnPassword(password) && HasEditedRequirePass() && IsPasswordOfGroup(ByteText.Decode(password)))
+            options.BorrowedPassword = ByteText.Decode(password);
+
         // Any password but this node's own may have been revoked. It is therefore tried here only if RAFT.PEER follows,
         // after which the connection cannot act as a client. Otherwise the AUTH takes the path of a client's login.
         bool mayLogInHere = IsOwnPassword(password) || IsPermittedHandshake(client, userName, following);
-        if (IsOwnPassword(password) && HasEditedRequirePass() && IsHandshakeOfMember(client, following))
+        bool isAlike = IsOwnPassword(password) && HasEditedRequirePass() && IsHandshakeOfMember(client, following);
+        if (isAlike && users.HasRetiredRequirePass && TryRefuseUntilAnotherIsFound(client))
+            return true;
+
+        if (isAlike)
             logins.LogInMember(client, userName, password);
         else if (!mayLogInHere || !logins.TryLogIn(client, userName, password))
             return false;
-
-        // The other members accept this node's edited password only once all have it. Until then it uses theirs.
-        if (!IsOwnPassword(password) && HasEditedRequirePass())
-            options.BorrowedPassword = ByteText.Decode(password);
 
         client.Info.LastCommand = command!.FullName;
         RecordLogin(client, command, args.Frame.ToArray());
@@ -97,6 +104,34 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
         }
     }
 
+    private bool TryRefuseMemberWithoutLogin(ClientConnection client, CommandArgs handshake)
+    {
+        if (!users.MayLosePassword || options.PeerCredentials is not null || !OpensLinkOfMember(handshake))
+            return false;
+        if (TryRefuseUntilAnotherIsFound(client))
+            return true;
+
+        logins.LogInMember(client, "default"u8, password: []);
+        return false;
+    }
+
+    /// <summary>
+    /// Only the log can remove the password or bring a retired one back, so members whose files agree on that must link
+    /// up first. A node allows it only after it has found another such member, or one lost or old file would let a
+    /// stranger pose as its leader.
+    /// </summary>
+    private bool TryRefuseUntilAnotherIsFound(ClientConnection client)
+    {
+        if (Platform.TickCount < options.AdmitsAlikePeersUntil)
+            return false;
+
+        client.AnswerAtOnce(ByteText.Encode($"-{PeerHandshake.LacksPasswordToo}\r\n"));
+        return true;
+    }
+
+    private bool IsPasswordOfGroup(string password) =>
+        users.DefaultOfGroup is { } rights && users.AllowsPeerLogin(rights, password);
+
     private bool IsOwnPassword(ReadOnlySpan<byte> password) =>
         options.PeerCredentials is { } own && AclPassword.AreEqual(password, ByteText.Encode(own.Password));
 
@@ -104,16 +139,19 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
         options.PeerCredentials is { } own && hash == AclPassword.Hash(ByteText.Encode(own.Password));
 
     /// <summary>
-    /// Whether the nodes log in with a requirepass that the replicated default user refuses. An edit changes that user
-    /// only through the log, so the members that have the new password must be able to link up without it.
+    /// Whether the nodes log in with requirepass, and the group's default user refuses this node's. An edit changes
+    /// that user only through the log, so the members that have the new password must be able to link up without it.
     /// </summary>
-    private bool HasEditedRequirePass() => users.PeerPasswordHash(options.Raft).Length > 0
-        && users.IsReplicated(UserDirectory.DefaultName)
-        && !users.AllowsPeerLogin(users.Default.Rights, options.Security.RequirePass);
+    private bool HasEditedRequirePass() =>
+        (users.PeerPasswordHash(options.Raft).Length > 0 || (users.IsGoverned && options.PeerCredentials is null))
+        && users.DefaultOfGroup is { } rights && !users.AllowsPeerLogin(rights, options.Security.RequirePass);
 
     /// <summary>Whether the input opens a link for Raft. A relay would get to the data, so it does not count.</summary>
     private bool IsHandshakeOfMember(ClientConnection client, ReadOnlySpan<byte> input) =>
-        users.Replicated.Announced.Members.Length > 1 && TryParseHandshake(client, input, out CommandArgs args)
+        TryParseHandshake(client, input, out CommandArgs args) && OpensLinkOfMember(args);
+
+    private bool OpensLinkOfMember(CommandArgs args) =>
+        users.Known.Announced.Members.Length > 1 && PeerHandshake.Row.Accepts(args.Count)
         && (args.Count == PeerAcceptor.PurposePosition
             || AclText.Decode(args[PeerAcceptor.PurposePosition]) == PeerHandshake.LaneWord);
 

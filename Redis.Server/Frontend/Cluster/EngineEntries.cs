@@ -54,6 +54,7 @@ internal static class EngineEntries
 
         int[] members = [.. configuration.Members.Select(static member => member.Id)];
         ReplicatedUsers.Of(context).Announced.Members = members;
+        ReplicatedUsers.Of(context).OnRecordsChanged();
 
         // Pass the old and the new set of voters. They differ only in a joint configuration.
         context.Budget.Members.SetMembers(

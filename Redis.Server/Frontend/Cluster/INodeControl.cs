@@ -68,6 +68,12 @@ internal interface INodeControl
     /// </summary>
     bool ShareOptions(IEnumerable<Option> changed, bool isAwaited, Action<bool> done);
 
+    /// <summary>
+    /// Makes the stored users durable beside the log. Returns null if they are, or else a task with null or the text of
+    /// an error. Apply thread only.
+    /// </summary>
+    Task<string?>? SaveUsers();
+
     /// <summary>Whether the group has yet to commit a value from ShareOptions. Apply thread only.</summary>
     bool IsUncommitted(string option, string value);
 

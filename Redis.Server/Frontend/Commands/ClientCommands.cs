@@ -81,7 +81,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         if (args.Is(1, "unblock"u8) && args.Count > 2)
             return EndWait(peer, args, reply, ClientCall.FromPeer);
         if (args.Is(1, "pause"u8))
-            return pause.Receive(args, reply);
+            return pause.Receive(peer, args, reply);
         if (args.Is(1, "used"u8) && args.Count == 3)
             return usage.Receive(args[2], reply);
         if (args.Is(1, "flush"u8) && args.Count == 3)

@@ -12,7 +12,7 @@ namespace Redis.Server.Frontend.Commands;
 /// <summary>CONFIG. It concerns this node only, except for the options with <see cref="OptionFlags.Group"/>.</summary>
 internal sealed class ConfigCommands(ServerOptions options, CommandContext context, IGroupView group,
     INodeControl control, UserDirectory users, ClientRegistry clients, CommandMeter meter, NodeStatus nodeStatus,
-    TimeAboveLimit aboveLimit, UserSnapshots userSnapshots)
+    TimeAboveLimit aboveLimit)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
@@ -142,15 +142,12 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
         if (refusal is not null)
             return reply.Fail(ByteText.Encode(refusal));
 
-        bool needsSnapshot = nodeStatus.State == NodeState.Up && !group.IsReplayingLog && userSnapshots.IsOutdated;
-        Task<string?>? snapshot = needsSnapshot ? userSnapshots.TakeAsync() : null;
-
         // No option has changed, but the saved values are replicated too.
-        if (snapshot is null || !mayWait)
+        if (control.SaveUsers() is not { } saving || !mayWait)
             return Share(client, reply, [], mayWait);
 
-        bool isProposed = control.ShareOptions([], isAwaited: true, _ => client.ReplyWhenDone(snapshot));
-        return isProposed ? LocalResult.Deferred : client.ReplyWhenDone(snapshot);
+        bool isProposed = control.ShareOptions([], isAwaited: true, _ => client.ReplyWhenDone(saving));
+        return isProposed ? LocalResult.Deferred : client.ReplyWhenDone(saving);
     }
 
     /// <summary>

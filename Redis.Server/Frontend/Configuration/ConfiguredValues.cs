@@ -24,6 +24,9 @@ internal sealed class ConfiguredValues(ServerOptions options, Func<string?, Conf
     /// <summary>The logins that the next start would try, as of the last reading. Thread-safe.</summary>
     public IReadOnlyList<(string User, string Password)> PeerLogins { get; private set; } = options.PeerLogins;
 
+    /// <summary>The options of the next start, as of the last reading. Thread-safe.</summary>
+    public ServerOptions Next { get => field ??= TryRead() ?? options; private set; }
+
     /// <summary>The options of the next start; null if a file is gone. Thread-safe.</summary>
     public ServerOptions? TryRead()
     {
@@ -31,6 +34,7 @@ internal sealed class ConfiguredValues(ServerOptions options, Func<string?, Conf
         {
             ServerOptions next = reload(null, new ConfigurationErrors());
             PeerLogins = next.PeerLogins;
+            Next = next;
             return next;
         }
         catch (ConfigurationException)

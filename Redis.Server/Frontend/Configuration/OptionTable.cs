@@ -180,12 +180,13 @@ internal sealed class OptionTable
                 return $"ERR Unknown option or number of arguments for CONFIG SET - '{name}'";
             // Tools write back the values that they have read, so these options accept that even while read-only.
             bool allowsWriteBack = option.Has(OptionFlags.NotInRedis) || option.Has(OptionFlags.FixedAfterInit);
-            bool isWriteBack = allowsWriteBack && option.Text == value;
-            if (option.Has(OptionFlags.Immutable) && !isWriteBack)
+            bool isAllowed = (allowsWriteBack && option.Text == value)
+                || (IsMember && option.MemberMayChange?.Invoke(option.Text, value) == true);
+            if (option.Has(OptionFlags.Immutable) && !isAllowed)
                 return Failed(name, "can't set immutable config");
             if (option.Has(OptionFlags.Protected) && !mayChangeProtected)
                 return Failed(name, "can't set protected config");
-            if (option.Has(OptionFlags.FixedAfterInit) && IsMember && !isWriteBack)
+            if (option.Has(OptionFlags.FixedAfterInit) && IsMember && !isAllowed)
                 return Failed(name, "Configuration change is not allowed after init/join for this parameter");
             if (!names.Add(name))
                 return Failed(name, "duplicate parameter");

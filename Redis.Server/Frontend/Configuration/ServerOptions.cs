@@ -234,6 +234,13 @@ internal sealed class ServerOptions(OptionTable table)
         set => Volatile.Write(ref field, value);
     }
 
+    /// <summary>The tick count until which this node knows that another member shares its login.</summary>
+    public long AdmitsAlikePeersUntil
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>
     /// The credentials to try if a peer refuses <see cref="PeerCredentials"/>, or null. They let a rolling restart
     /// change raft.cluster-password or requirepass. A node that has yet to join has none, so that its wrong password is
@@ -277,6 +284,8 @@ internal sealed class ServerOptions(OptionTable table)
         }
     }
 
+    public bool BootstrapsOnlyItself => Raft.Bootstrap is [var only] && HostPort.AreSame(only, AdvertisedAddress);
+
     /// <summary>The heap that this node announces to its group. A simulated node has its own.</summary>
     public NodeHeap Heap { get; set; } = NodeHeap.OfProcess;
 
@@ -299,6 +308,9 @@ internal sealed class ServerOptions(OptionTable table)
 
     /// <summary>What the configuration says about the group-wide options; null unless it was parsed.</summary>
     public ConfiguredValues? Configured { get; set; }
+
+    /// <summary>Reads the options of the next start. If a file is gone, the present ones stand in for them.</summary>
+    public ServerOptions ReadNextStart() => Configured?.TryRead() ?? this;
 
     /// <summary>Resolves a path against the data directory, as Redis does for logfile, aclfile and others.</summary>
     public string ResolvePath(string relative) => Path.GetFullPath(relative, Directory);

@@ -20,7 +20,10 @@ internal sealed class ClientServices
         Subscriptions = new(node.Group, node.Proposer, node.ApplyLoop, node.Status, node.Engine, channels, clients,
             node.Options.Raft);
         GroupClients = new(node.Group, node.ApplyLoop, node.NodeClient, clients, node.Options.Raft);
-        Pause = new(clients.Pause, node.Group, GroupClients, node.Options.Raft, logger);
+        PauseLog pauseLog =
+            new(node.Engine, clients.Pause, node.Group, node.Proposer, node.ApplyLoop, node.Options.Raft);
+        node.ApplyLoop.EntriesApplied += pauseLog.Update;
+        Pause = new(clients.Pause, pauseLog, node.Group, GroupClients, node.Options.Raft, logger);
         node.Group.StateChanged += Pause.OnStateChanged;
         node.Meter.Sampler.Sampled += Pause.OnTick; // a second clock, so that one that waits for a disk is no freeze
         Relay = new(node.ApplyLoop, node.NodeClient, GroupClients, node.ReadBarrier, clients, invalidations,

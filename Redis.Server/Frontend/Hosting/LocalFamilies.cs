@@ -35,7 +35,7 @@ internal sealed class LocalFamilies(ModuleContext node, LoginServices logins, Cl
         ClientCommands clients = new(node.Group, node.Proposer, node.ApplyLoop, node.Users, node.Clients, node.Hooks,
             services.GroupClients, services.Relay, services.KeyUsage, services.Pause);
         ConfigCommands config = new(node.Options, node.Engine, node.Group, node.Control, node.Users, node.Clients,
-            node.Meter, node.Status, services.AboveLimit, new UserSnapshots(node.Users, node.ApplyLoop, node.Control));
+            node.Meter, node.Status, services.AboveLimit);
         return new LocalHandlers([.. node.Engine.Table.Commands, .. ProxyCommands.Rows],
         [
             clients, config, Health, .. node.Hooks.CommandFamilies, .. ForConnections(),

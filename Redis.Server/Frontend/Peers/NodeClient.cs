@@ -90,7 +90,7 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
     private async Task<RespReply?> LogInAsync(RespClient client, (string User, string Password)? login,
         CancellationToken cancellation)
     {
-        if (login is not var (user, password))
+        if ((login ?? options.FallbackCredentials) is not var (user, password))
             return null;
         RespReply reply = await client.CallAsync(["AUTH", user, password], cancellation).ConfigureAwait(false);
         if (reply is { IsError: true } && login == options.PeerCredentials && options.FallbackCredentials is { } other)

@@ -14,4 +14,8 @@ namespace Redis.Server.Frontend.Peers;
 /// <param name="FallbackLogin">The credentials to try if the peer refuses the first ones, or null.</param>
 internal sealed record PeerIdentity(string ClusterId, int NodeId, string Address,
     (string User, string Password)? Login, TimeSpan Timeout, int GroupVersion,
-    (string User, string Password)? FallbackLogin = null);
+    (string User, string Password)? FallbackLogin = null)
+{
+    /// <summary>Called if a member accepts this node's own login, or lacks the group's password too.</summary>
+    public Action? OnAlikePeer { get; init; }
+}

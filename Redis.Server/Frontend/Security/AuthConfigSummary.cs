@@ -30,14 +30,14 @@ internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
         string? requirePass = null)
     {
         StringBuilder text = new(clusterId);
-        foreach (AclUser user in users.All)
+        foreach (AclUser user in users.AsConfigured)
         {
             // Passwords from the Raft log are equal on all nodes, so only configured ones are hashed.
             bool isReplicated = users.HasReplicatedPasswords(user.Name);
             if (!isReplicated && !IsOnlyForNodes(user, raftOptions))
             {
                 AclRights rights = user.Rights;
-                if (requirePass is not null && user == users.Default)
+                if (requirePass is not null && user.Name == UserDirectory.DefaultName)
                 {
                     rights = rights.Copy();
                     rights.NeedsNoPassword = false;
@@ -59,7 +59,7 @@ internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
     public static string DigestOfPermissions(UserDirectory users, RaftSection raftOptions)
     {
         StringBuilder text = new();
-        foreach (AclUser user in users.All)
+        foreach (AclUser user in users.AsConfigured)
         {
             if (!users.IsReplicated(user.Name) && !IsOnlyForNodes(user, raftOptions))
                 text.Append(user.Name).Append(Sorted(user.Rights.Selectors.Select(Describe)));

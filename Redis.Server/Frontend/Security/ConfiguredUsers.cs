@@ -3,8 +3,7 @@ using Redis.Server.Frontend.Configuration;
 namespace Redis.Server.Frontend.Security;
 
 /// <summary>
-/// Loads a node's local ACL users from requirepass, the user directives or the aclfile. Unless an aclfile is used, ACL
-/// SETUSER creates replicated users, which are stored in the Raft log and override local users of the same name.
+/// Loads a node's local ACL users from requirepass, the user directives or the aclfile, and writes them back.
 /// </summary>
 internal static class ConfiguredUsers
 {
@@ -155,13 +154,15 @@ internal static class ConfiguredUsers
 
     private static bool WouldIgnoreRequirePass(UserDirectory users, ServerOptions options)
     {
-        if (users.UsesFile || !users.Replicated.TryFind(UserDirectory.DefaultName, out AclRights? stored))
+        if (!users.IsReplicated(UserDirectory.DefaultName))
             return false;
 
+        AclRights? stored = users.Known.Find(UserDirectory.DefaultName)?.Rights;
+
         // The stored password stays in force until all members have removed it, and even longer in their snapshots.
-        bool losesPeerLogin = options.PeerCredentials is null && users.Replicated.Announced.Members.Length > 1;
+        bool losesPeerLogin = options.PeerCredentials is null && users.Known.Announced.Members.Length > 1;
         bool mayRemove = stored is { NeedsNoPassword: true }
-            || (users.Replicated.FollowsMembers(AclUser.DefaultName) && !losesPeerLogin);
+            || (users.Known.InheritsPasswords(AclUser.DefaultName) && !losesPeerLogin);
         if (users.RequirePassHash is not { } hash)
             return !mayRemove;
 

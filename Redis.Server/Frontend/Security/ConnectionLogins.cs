@@ -130,6 +130,7 @@ internal sealed class ConnectionLogins(UserDirectory users)
         {
             State = LoginState.Admitted,
             AdmittedAt = users.UsesFile ? 0 : time, // even a cluster that the node joins later may lock it out
+            IsConfigured = users.FindLocal(UserDirectory.DefaultName)!.NeedsNoPassword,
         };
     }
 
@@ -202,6 +203,8 @@ internal sealed class ConnectionLogins(UserDirectory users)
         string name = login.User.Name;
         if (!login.IsUnconfirmed)
             return false;
+        if (users.IsGoverned)
+            return login.User.IsDeleted || !login.IsStillValid;
         if (users.IsReplicated(name) && users.ConfiguredPasswordsOf(name).Count == 0)
             return !login.IsStillValid;
 

@@ -13,6 +13,12 @@ internal sealed class FileLines
     /// <summary>The lines after the last CONFIG REWRITE. Each rewrite replaces the object.</summary>
     public IReadOnlyDictionary<string, UserLine> Present { get; private set; } = new Dictionary<string, UserLine>();
 
+    /// <summary>The acl-pubsub-default with which the lines were read.</summary>
+    public bool HasAllChannels { get; private set; }
+
+    /// <summary>See <see cref="LineAnnouncement.SetPassword"/> and <see cref="LineAnnouncement.SetAt"/>.</summary>
+    public (string? Hash, long At) SetPassword { get; set; }
+
     /// <summary>Whether the group has applied any edit that this node has found at its start. Thread-safe.</summary>
     public bool IsStartAnnounced { get => _isStartAnnounced; set => _isStartAnnounced = value; }
 
@@ -23,7 +29,12 @@ internal sealed class FileLines
     {
         AtStart = Parse(parser, section.Users, section.RequirePass);
         Present = AtStart;
+        HasAllChannels = section.NewUsersSeeAllChannels;
     }
+
+    /// <summary>Whether an announcement says no more than an empty configuration does.</summary>
+    public static bool IsEmpty(AclRules parser, LineAnnouncement file) =>
+        file.SetPassword is null or "" && file.Lines.SequenceEqual(Parse(parser, directives: [], requirePass: ""));
 
     /// <summary>Takes over what a rewrite has written. Edits of other lines count only from the next start.</summary>
     public void OnRewritten(AclRules parser, ServerOptions options, bool hasWrittenUsers)

@@ -29,7 +29,7 @@ internal static class RestoreWarnings
             { Saved: { } saved } => $"To undo that, run {command} reset {RulesOf(saved)}",
             _ when line is null || isRewritten =>
                 $"The backup lacks its rules. To undo that, run {command} reset RULES with those of its old line",
-            _ when users.Replicated.InheritsPasswords(kept.Name) =>
+            _ when users.Known.InheritsPasswords(kept.Name) =>
                 $"To give it its configured rules, run {command} resetkeys clearselectors {PermissionsOf(line)}",
             _ => $"To give it its configured rules, run {command} reset {RulesOf(line)}",
         };

@@ -4,14 +4,12 @@ using Redis.Server.Frontend.Configuration;
 namespace Redis.Server.Frontend.Security;
 
 /// <summary>
-/// The ACL users in effect on this node. They have two origins. Local users are the default user and the users in this
-/// node's configuration. Replicated users come from the Raft log, and override local users of the same name. With an
-/// aclfile all users are local. Modified at startup and on the apply thread; readable from any thread.
+/// The ACL users in effect on this node. They are the stored users, together with this node's own proposals
+/// (<see cref="UserRules"/>). Modified at startup and on the apply thread; readable from any thread.
 /// </summary>
 /// <remarks>
-/// The log cannot change a node's configuration. So deleting a local user through the log leaves a tombstone: a
-/// replicated record without rights, which hides the local user. A replicated user keeps the local passwords until a
-/// command changes them. An edit that all members have made changes the replicated user too (<see cref="LineEdits"/>).
+/// The node follows its own, "local" users where the group has no records of its members' files: with an aclfile,
+/// before the node is a member, and at group version 14. Commands override these too, except with an aclfile.
 /// </remarks>
 internal sealed class UserDirectory
 {
@@ -32,8 +30,16 @@ internal sealed class UserDirectory
     // The users as this node's files describe them.
     private readonly SortedDictionary<string, AclRights> _saved = new(StringComparer.Ordinal);
 
-    // The stored rights of the users whose lines this run has found removed.
-    private readonly Dictionary<string, AclRights> _withoutLine = new(StringComparer.Ordinal);
+    // The local users that a command has changed or deleted before this node became a member.
+    private readonly HashSet<string> _changedLocally = new(StringComparer.Ordinal);
+
+    // The rights that the replay has reached while the remembered users apply.
+    private readonly Dictionary<string, AclRights?> _replayed = new(StringComparer.Ordinal);
+
+    private volatile ReplicatedUsers? _remembered;
+    private volatile bool _isGoverned;
+    private volatile bool _mayLosePassword;
+    private volatile bool _hasRetiredRequirePass;
 
     // CONFIG SET has emptied requirepass, but the default user still inherits stored passwords.
     private bool _isRemovingPassword;
@@ -46,7 +52,8 @@ internal sealed class UserDirectory
         Table = table;
         Log = new AclLog(() => options.AclLogMaxLength);
         _options = options;
-        Replicated = new ReplicatedUsers(table, Refresh);
+        Replicated = new ReplicatedUsers(table, OnStoredUserChanged);
+        Replicated.RecordsChanged += OnRecordsChanged;
         AclRights rights = Rules.NewUser();
         _ = Rules.Apply(rights, DefaultRules, out rights); // these rules are valid, so there is no error
         _local[DefaultName] = rights;
@@ -61,7 +68,40 @@ internal sealed class UserDirectory
     /// <summary>The users that were defined through the Raft log.</summary>
     public ReplicatedUsers Replicated { get; }
 
+    /// <summary>The newest stored users that this node knows: during a replay, those of its last run.</summary>
+    public ReplicatedUsers Known => _remembered ?? Replicated;
+
     public FileLines Files { get; } = new();
+
+    /// <summary>Null in a tool, and until the host exists, which needs the users first.</summary>
+    public IMemberFiles? Member { get; set; }
+
+    /// <summary>Whether the group's records of its members' files decide for this node.</summary>
+    public bool IsGoverned => _isGoverned;
+
+    /// <summary>Whether this node demands the stored password only until all members' files lack it too.</summary>
+    public bool MayLosePassword => _mayLosePassword;
+
+    public bool HasRetiredRequirePass => _isGoverned && _hasRetiredRequirePass;
+
+    /// <summary>The default user as the other members have it; null if each follows its own files.</summary>
+    public AclRights? DefaultOfGroup =>
+        IsGoverned ? Known.Find(DefaultName)?.Rights
+        : IsReplicated(DefaultName) ? Default.Rights
+        : null;
+
+    /// <summary>The users by this node's files and by commands, whatever the other members' files say.</summary>
+    public IReadOnlyList<AclUser> AsConfigured
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return [.. _effective.Keys.Union(_local.Keys).Order(StringComparer.Ordinal).Select(FindAsConfigured)
+                    .OfType<AclUser>()];
+            }
+        }
+    }
 
     /// <summary>The user of a connection before it logs in. Never deleted.</summary>
     public AclUser Default { get; }
@@ -157,40 +197,35 @@ internal sealed class UserDirectory
         }
     }
 
-    /// <summary>Compares the configuration with the users that this node has last announced.</summary>
-    public void NoteRemovedLines(IEnumerable<string> announced)
+    /// <summary>Uses the users of this node's last run until the replay of its log has reached them.</summary>
+    public void Remember(ReplicatedUsers users)
     {
-        lock (_lock)
-        {
-            foreach (string name in announced.Where(name => !_local.ContainsKey(name)))
-            {
-                if (Replicated.TryFind(name, out AclRights? stored) && stored is not null)
-                    _withoutLine[name] = stored;
-            }
-        }
+        _remembered = users;
+        RefreshAll(users.Names);
     }
 
-    /// <summary>
-    /// Whether a stored user can still log in although its line is gone. If it has inherited its credentials, they can
-    /// only have come from a line. Otherwise this holds from the removal until a command changes the user.
-    /// </summary>
-    public bool HasOutlivedItsLine(string name)
+    public void EndRemembering()
     {
-        lock (_lock)
-        {
-            if (_local.ContainsKey(name) || !Replicated.TryFind(name, out AclRights? stored))
-                return false;
+        if (_remembered is null)
+            return;
 
-            bool canLogIn = stored is { IsEnabled: true } and ({ NeedsNoPassword: true } or { Passwords.Count: > 0 });
-            return canLogIn && (Replicated.InheritsPasswords(name) || _withoutLine.GetValueOrDefault(name) == stored);
-        }
+        _remembered = null;
+        _replayed.Clear();
+        RefreshAll(Replicated.Names.Concat(All.Select(user => user.Name)));
     }
 
-    /// <summary>Whether the log defines or deletes the user.</summary>
-    public bool IsReplicated(string name) => !UsesFile && Replicated.TryFind(name, out _);
+    /// <summary>Whether a stored user can still log in with the credentials of a line that is gone.</summary>
+    public bool HasOutlivedItsLine(string name) => FindLocal(name) is null && Replicated.Find(name) is
+    {
+        InheritsPasswords: true,
+        Rights: { IsEnabled: true } and ({ NeedsNoPassword: true } or { Passwords.Count: > 0 }),
+    };
+
+    /// <summary>Whether a command has changed or deleted the user through the log.</summary>
+    public bool IsReplicated(string name) => !UsesFile && Known.Find(name) is { IsFromFiles: false };
 
     /// <summary>Whether the log overrides the user's configured passwords.</summary>
-    public bool HasReplicatedPasswords(string name) => IsReplicated(name) && !Replicated.InheritsPasswords(name);
+    public bool HasReplicatedPasswords(string name) => IsReplicated(name) && !Known.InheritsPasswords(name);
 
     /// <summary>Whether this node's configuration accepts a login, as it was read or as it was rewritten.</summary>
     public bool IsConfigured(string name, string hash)
@@ -277,7 +312,7 @@ internal sealed class UserDirectory
     /// have removed it, but in the file it would return with the next restart.
     /// </summary>
     public AclUser? FindForFile(string name) => name == DefaultName && _isRemovingPassword
-        ? new AclUser(name, Default.Rights.WithCredentials([], isOpen: true)) : Find(name);
+        ? new AclUser(name, FindAsConfigured(name)!.Rights.WithCredentials([], isOpen: true)) : FindAsConfigured(name);
 
     /// <summary>Looks up a local user, even if a replicated user hides it.</summary>
     public AclRights? FindLocal(string name)
@@ -306,6 +341,8 @@ internal sealed class UserDirectory
         {
             if (isFromSetUser && !UsesFile && !_local.ContainsKey(name))
                 _provisional.Add(name);
+            if (isFromSetUser && !UsesFile)
+                _changedLocally.Add(name);
 
             _local[name] = rights;
         }
@@ -320,6 +357,9 @@ internal sealed class UserDirectory
         lock (_lock)
         {
             existed = name != DefaultName && _local.Remove(name);
+            if (existed && !UsesFile)
+                _changedLocally.Add(name);
+
             _provisional.Remove(name);
             _saved.Remove(name);
         }
@@ -351,8 +391,42 @@ internal sealed class UserDirectory
 
         _ = Rules.Apply(before, rules, out AclRights rights);
         _isRemovingPassword = password.Length == 0;
+        Files.SetPassword = (RequirePassHash ?? "", Known.Lines.ChangedAt(DefaultName, LinePart.Digests));
         SetLocal(DefaultName, rights);
         MarkSaved([FindForFile(DefaultName)!]);
+    }
+
+    private void OnStoredUserChanged(string name)
+    {
+        // The revision does not count this change yet.
+        if (Replicated.Revision >= _remembered?.Revision)
+            EndRemembering();
+
+        if (_remembered is null)
+        {
+            Refresh(name);
+            return;
+        }
+
+        // The replay fills the journal, and a user may read only the part in which it had its rights.
+        AclRights? before = _replayed.TryGetValue(name, out AclRights? replayed) ? replayed : FindLocal(name);
+        AclRights? after = _replayed[name] = Replicated.Find(name)?.Rights;
+        if (after is not null && (before is null || after.MayExceed(before)) && Find(name) is { } user)
+            Widened?.Invoke(user);
+    }
+
+    private void OnRecordsChanged()
+    {
+        if (Replicated.Revision > _remembered?.Revision)
+            EndRemembering();
+        else if (_remembered is null && (IsGoverned || Replicated.Proposals.HasRecords))
+            RefreshAll([]);
+    }
+
+    private void RefreshAll(IEnumerable<string> further)
+    {
+        foreach (string name in LocalUsers.Select(user => user.Name).Union(Known.NamesFromFiles).Union(further))
+            Refresh(name);
     }
 
     /// <summary>Updates the effective user after a local or replicated change, then raises its event.</summary>
@@ -367,7 +441,7 @@ internal sealed class UserDirectory
             DropSupersededProvisionalUser(name);
             AclRights? rights = EffectiveRightsOf(name);
             if (name == DefaultName)
-                _isRemovingPassword &= Replicated.InheritsPasswords(name) && rights is { NeedsNoPassword: false };
+                _isRemovingPassword &= Known.InheritsPasswords(name) && rights is { NeedsNoPassword: false };
 
             AclUser? user = _effective.GetValueOrDefault(name);
             if (rights is null)
@@ -411,12 +485,40 @@ internal sealed class UserDirectory
             _local.Remove(name);
     }
 
-    /// <summary>The replicated rights, or else the local ones; null if there is no user. Requires the lock.</summary>
+    private AclUser? FindAsConfigured(string name)
+    {
+        AclRights? rights = (UsesFile ? null : Known.Find(name)) switch
+        {
+            null or { IsFromFiles: true } => FindLocal(name),
+            { InheritsPasswords: true } stored => stored.Rights?.WithPasswords(ConfiguredPasswordsOf(name)),
+            var stored => stored.Rights,
+        };
+        return rights is null ? null : new AclUser(name, rights);
+    }
+
+    /// <summary>Null if there is no such user. Requires the lock.</summary>
     private AclRights? EffectiveRightsOf(string name)
     {
-        if (UsesFile || !Replicated.TryFind(name, out AclRights? replicated))
-            return _local.GetValueOrDefault(name);
+        AclRights? configured = FindAsConfigured(name)?.Rights;
+        LineAnnouncement? file = Member?.Describe();
+        _isGoverned = !UsesFile && file is not null && Known.Proposals.Govern(file.Node, file.ClusterId);
+        StoredUser? stored = Known.Find(name);
+        bool isFromFiles = stored is null or { IsFromFiles: true };
+        bool isOnlyInLog = stored is { HidesLocal: false } && !_local.ContainsKey(name);
+        if (!_isGoverned || isOnlyInLog || (isFromFiles && _changedLocally.Contains(name)))
+            return configured;
 
-        return Replicated.InheritsPasswords(name) ? replicated?.WithPasswords(ConfiguredPasswordsOf(name)) : replicated;
+        UserRules rules = Known.Proposals.RulesFor(file!, name, Member!.Shards);
+        AclRights? rights = rules.ForMember(configured);
+        if (name == DefaultName)
+        {
+            _mayLosePassword = rules.MayLosePassword && rights is { NeedsNoPassword: false };
+            _hasRetiredRequirePass = RequirePassHash is { } hash && Known.Proposals.IsRetired(name, hash);
+        }
+
+        // The node's own form keeps the order of its line in ACL LIST.
+        bool isAsConfigured = isFromFiles && rights is not null && configured?.IsEnabled == rights.IsEnabled
+            && configured.HasCredentialsOf(rights) && configured.HasPermissionsOf(rights);
+        return isAsConfigured ? configured : rights;
     }
 }

@@ -13,8 +13,9 @@ internal sealed class ShardingOptions(OptionTable table)
 
     private readonly TextOption _slotConfig = table.Add(new TextOption(
         "raft.slot-config", "0:16383", OptionFlags.FixedAfterInit,
-        "The hash slots of a new cluster, read from the node that bootstraps it; empty: none.", SlotRanges.Check,
-        "slot or start:end, comma list"));
+        "The hash slots of a new cluster, read from the node that bootstraps it; empty: none. A member can empty it.",
+        SlotRanges.Check, "slot or start:end, comma list")
+    { MemberMayChange = static (_, value) => value.Length == 0 });
 
     private readonly IntegerOption _updateInterval = table.Add(new IntegerOption(
         "raft.shardgroup-update-interval", 5000, 1, int.MaxValue, "ms", OptionFlags.None,

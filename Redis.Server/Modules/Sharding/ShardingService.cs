@@ -29,7 +29,8 @@ internal sealed class ShardingService : IShardRouter, IModuleService
             node.Options, node.Loggers.CreateLogger<ShardingService>());
         _relay = new GroupRelay(node.NodeClient.Dial, node.Group.Self.ForPeers, node.Options, State,
             new RelayPayloads(node.Engine), node.ApplyLoop, node.Meter.Forwarding, logger);
-        Finder = new GroupFinder(node.NodeClient, node.Options.Raft, State, Proposals);
+        Growth = new GrowthCheck(node);
+        Finder = new GroupFinder(node.NodeClient, node.Options.Raft, State, Proposals, Growth);
         Metadata = new MetadataService(node, Proposals, Finder, logger);
         _redirections = new Redirections(_relay, State, node.Engine.Table, node.Options, node.ApplyLoop,
             () => node.Group.Members.Leader?.Address);
@@ -40,6 +41,8 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     public ShardState State { get; }
 
     public SingleGroupOptions SingleGroup { get; }
+
+    public GrowthCheck Growth { get; }
 
     public ShardProposals Proposals { get; }
 

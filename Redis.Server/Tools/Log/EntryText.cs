@@ -60,7 +60,8 @@ internal sealed class EntryText(string command, byte[] text)
         EntryPayload.Options or EntryPayload.GroupOptions or EntryPayload.OptionChanges
             or EntryPayload.MemberMemory => "(options)",
         EntryPayload.MemberPasswords => "(configured passwords)",
-        EntryPayload.MemberLines => "(configured users)",
+        EntryPayload.MemberLines or EntryPayload.MemberFiles => "(configured users)",
+        EntryPayload.Pause => "(client pause)",
         EntryPayload.ScriptAnswer => "(answer to a script)",
         EntryPayload.Subscribers => "(subscribers)",
         EntryPayload.Version => "(group version)",

@@ -51,7 +51,8 @@ internal sealed class NameResolutionTests
         machines.SetHosts([$"fd00::99 {Name}", $"10.0.0.1 {Name}"]);
         await machines.TypeAsync(2,
             "ip addr add fd00::2/64 dev eth0 nodad; ip neigh add fd00::99 lladdr 02:00:00:00:00:99 dev eth0");
-        await machines.LeaveRunningAsync(1, new Example($"{Server} --raft.bootstrap 10.0.0.1:6379", ""));
+        await machines.LeaveRunningAsync(1, new Example(Server, ""));
+        await machines.ExpectAsync(1, "redis-cli RAFT.CLUSTER INIT", "OK");
         await machines.LeaveRunningAsync(2, new Example($"{Server} --raft.bootstrap {Name}:6379", ""));
         await machines.ExpectAsync(2, "redis-cli INFO raft", "raft_num_voting_nodes:2");
     }

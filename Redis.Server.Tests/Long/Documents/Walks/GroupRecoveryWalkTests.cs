@@ -20,6 +20,7 @@ internal sealed class GroupRecoveryWalkTests
             await StartAsync(machines, node);
 
         await machines.ExpectAsync(4, "redis-cli INFO raft", "raft_num_voting_nodes:3");
+        await machines.ExpectAsync(1, "redis-cli CONFIG SET raft.slot-config '' && redis-cli CONFIG REWRITE", "OK\nOK");
         await machines.ExpectAsync(1, "redis-raft-server rebalance node1.example:6379 node4.example:6379", "done");
         await machines.ExpectAsync(1, "redis-cli ACL SETUSER former on '>secret' +@all", "OK");
         await machines.ExpectAsync(4, "redis-cli SET a paid", "OK"); // a key of the second group
@@ -54,13 +55,11 @@ internal sealed class GroupRecoveryWalkTests
 
     private static async Task StartAsync(Machines machines, int node)
     {
-        string[] group = node == 1
-            ? ["raft.bootstrap node1.example:6379"]
-            : ["raft.bootstrap node4.example:6379,node5.example:6379,node6.example:6379", "raft.slot-config \"\""];
+        string seeds = node == 1 ? "node1.example:6379" : "node4.example:6379,node5.example:6379,node6.example:6379";
         machines.Write(node, "node.conf", string.Join('\n',
         [
             "protected-mode no", "dir /var/lib/redis-raft", $"raft.addr node{node}.example:6379", "raft.sharding yes",
-            "raft.follower-proxy yes", .. group,
+            "raft.follower-proxy yes", $"raft.bootstrap {seeds}", node == 1 ? "" : "raft.slot-config \"\"",
         ]));
         await machines.LeaveRunningAsync(node, new Example("redis-raft-server node.conf", ""));
     }

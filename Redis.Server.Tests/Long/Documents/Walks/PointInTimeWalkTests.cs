@@ -81,7 +81,7 @@ internal sealed class PointInTimeWalkTests
                     + $"--dir /var/lib/redis-raft --raft.addr node{node}.example:6379 "
                     + "--backup-every 0 --backup-archive-every 1"
                     + (isSharded ? $" --raft.sharding yes --raft.bootstrap node{node}.example:6379" : "")
-                    + (node == 4 ? " --raft.slot-config \"\"" : ""), ""));
+                    + (isSharded ? " --raft.slot-config \"\"" : ""), ""));
             }
 
             foreach (int node in nodes)

@@ -127,7 +127,7 @@ internal sealed class ProxyCommands(
             readiness = readiness with { NotReadyReason = ProxyProtocol.Redirecting };
 
         string login = client.Info.Logins.Refuses(LoginUse.Request) ? ProxyProtocol.Locked : ProxyProtocol.Open;
-        bool isPaused = readiness.NotReadyReason is null && clients.Pause.Requested.KindNow != PauseKind.None;
+        bool isPaused = readiness.NotReadyReason is null && clients.Pause.OfGroup.KindNow != PauseKind.None;
         string health = HealthCommand.Describe(readiness) + (isPaused ? $" {ProxyProtocol.Paused}" : "");
         return Encoding.ASCII.GetBytes($"+{_processId} {login} {facts} {health}\r\n");
     }

@@ -13,6 +13,12 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
     /// <summary>Valkey's name for the option, such as primaryauth, or null. CONFIG GET globs do not match it.</summary>
     public string? ValkeyName { get; init; }
 
+    /// <summary>
+    /// Whether a member accepts this value in place of its present one, although the option is otherwise fixed. That
+    /// lets CONFIG REWRITE change what a later start would found (<see cref="FoundingOptions"/>).
+    /// </summary>
+    public Func<string, string, bool>? MemberMayChange { get; init; }
+
     public OptionFlags Flags { get; } = flags;
 
     /// <summary>One sentence for --help and the configuration reference.</summary>

@@ -22,8 +22,9 @@ internal sealed class RaftSection(OptionTable table)
     private readonly WordsOption _bootstrap = table.Add(new WordsOption(
         "raft.bootstrap", [], ',', "host:port,host:port,... | host:port/nodes",
         OptionFlags.Immutable | OptionFlags.NotInRedis,
-        "Nodes that form a cluster by themselves, the same on each of them: a list of addresses, or a DNS name that resolves to all nodes, followed by their number; empty: use RAFT.CLUSTER INIT and JOIN.",
-        CheckBootstrap));
+        "Nodes that form a cluster by themselves, the same on each of them: a list of addresses, or a DNS name that resolves to all nodes, followed by their number; empty: use RAFT.CLUSTER INIT and JOIN. A member accepts it for its next start.",
+        CheckBootstrap)
+    { MemberMayChange = static (_, _) => true });
 
     /// <summary>
     /// The addresses of the initial members. Empty if the cluster is formed manually or through
@@ -39,7 +40,8 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly ChoiceOption _standalone = table.Add(new ChoiceOption(
         "raft.standalone", "no", ["no", "yes", "member"], OptionFlags.Immutable | OptionFlags.NotInRedis,
-        "yes: appear to clients as a standalone Redis, and without raft.bootstrap form a cluster of this node alone; member: only appear so."));
+        "yes: appear to clients as a standalone Redis, and without raft.bootstrap form a cluster of this node alone; member: only appear so. A member can change yes to member.")
+    { MemberMayChange = static (present, value) => (present, value) is ("yes", "member") });
 
     /// <summary>Whether clients are told that this node is a Redis without cluster support.</summary>
     public bool IsStandalone => _standalone.Value != "no";

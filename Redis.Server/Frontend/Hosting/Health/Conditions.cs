@@ -556,6 +556,19 @@ internal static class Conditions
         IsLoggedElsewhere = true,
     });
 
+    public static HealthCondition FoundsAgain { get; } = Add(new()
+    {
+        Name = "RedisRaftFoundsAgain",
+        Severity = Warning,
+        Summary = terms => $"{terms.Node} would found a second cluster, or claim slots, after a loss of disks",
+        Action = "redis-raft-server status HOST:PORT names the option to change.",
+        Runbook = "failures.md#avoid-a-second-cluster",
+        Field = "raft_founding_warning",
+        Measure = node => [Measurements.FoundingRisk(node)],
+        Gauge = new("raft.founding.unsafe", "1 while this node's options would found its grown cluster again"),
+        LogAfter = TimeSpan.Zero,
+    });
+
     private static HealthCondition Add(HealthCondition row)
     {
         Rows.Add(row);

@@ -3,6 +3,7 @@ using Raft.Storage;
 using Raft.Storage.Limping;
 using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Peers;
 
 namespace Redis.Server.Frontend.Hosting;
@@ -154,9 +155,20 @@ internal static class Measurements
             + "holds another value. Rename or delete that key, or give change-stream another name");
     }
 
+    public static Reading FoundingRisk(ModuleContext node)
+    {
+        bool hasMembers = node.Group.Links.Count > 0, hasGroups = node.Hooks.Topology?.Groups.Count > 1;
+        if ((!hasMembers && !hasGroups) || node.Options.Configured?.Next is not { } next)
+            return Healthy;
+
+        string? step = hasMembers ? FoundingOptions.StepBeforeJoin(next) : null;
+        step ??= hasGroups ? FoundingOptions.StepBeforeLink(next) : null;
+        return step is null ? Healthy : Reading.Count($"This node {step}");
+    }
+
     public static Reading PauseLeft(ModuleContext node)
     {
-        PauseSpan pause = node.Clients.Pause.Requested;
+        PauseSpan pause = node.Clients.Pause.OfGroup;
         return pause.SecondsLeft is > 0 and long left
             ? new Reading(left) { Labels = [("commands", pause.Scope)] }
             : Healthy;

@@ -77,15 +77,28 @@ internal readonly struct BarrierRules(PipelineContext node, ClientConnection cli
         if (access == AccessVerdict.Allowed)
         {
             return command is LocalCommand local && !IsQueuedTime(local)
-                && barrier.NeedsCurrentUsers(local, args, client.Info);
+                && (barrier.NeedsCurrentUsers(local, args, client.Info) || SetsRequirePass(local, args));
         }
 
         // The handshake of another node never waits.
         if (command == PeerHandshake.Row)
             return false;
 
-        // NOPERM may always be outdated, but NOAUTH only if the default user is replicated.
-        return access == AccessVerdict.Denied || node.Users.Replicated.TryFind(UserDirectory.DefaultName, out _);
+        // NOPERM may always be outdated, but NOAUTH only if an entry could have removed the password.
+        return access == AccessVerdict.Denied
+            || node.Users.IsReplicated(UserDirectory.DefaultName) || node.Users.MayLosePassword;
+    }
+
+    /// <summary>The barrier confirms the client's own login first, and dates its proposal after earlier ones.</summary>
+    private static bool SetsRequirePass(LocalCommand command, CommandArgs args)
+    {
+        for (int i = 2; i < args.Count && command.FullName == "config|set"; i += 2)
+        {
+            if (args.Is(i, "requirepass"u8))
+                return true;
+        }
+
+        return false;
     }
 
     /// <summary>Applications send TIME in transactions, whose permissions are checked again when they run.</summary>

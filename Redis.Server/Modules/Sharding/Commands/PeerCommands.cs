@@ -43,12 +43,12 @@ internal sealed class PeerCommands(CommandContext context, IGroupView group, IRe
         });
 
     /// <summary>
-    /// ITEMS: replies with this group's metadata. The coordinator group requests it when this group joins.
+    /// ITEMS lineage: replies with this group's metadata. The coordinator group requests it when this group joins.
     /// </summary>
-    public LocalResult Items(ClientConnection client, RespWriter reply) => ShardCommands.Read(
+    public LocalResult Items(ClientConnection client, string? lineage, RespWriter reply) => ShardCommands.Read(
         readBarrier, client, reply,
         answer => answer.BulkString(
-            new ShardWriter().Items(sharding.State.SharedItems.ExportForMerge()).ToBase64()));
+            new ShardWriter().Items(sharding.State.SharedItems.ExportForMerge(lineage)).ToBase64()));
 
     /// <summary>
     /// AWAIT position: a follower asks its leader to wait until all groups have received the changes to users and

@@ -18,7 +18,7 @@ internal sealed class ShardTableCommands(ServerOptions options, IGroupView group
         if (parser.Read(out string error) is not { } added)
             return reply.Fail(error);
 
-        return sharding.Propose(client, new ShardWriter(ShardAction.Add).Text(group.Self.ClusterId).Group(added));
+        return ShardCommands.Defer(client, sharding.Finder.AddAsync(group.Self.ClusterId, added));
     }
 
     /// <summary>REPLACE count group [group ...].</summary>

@@ -233,6 +233,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// </summary>
     private void DiscardHistory()
     {
+        if (IsOrdered && context.Version >= GroupVersion.FormerClusters)
+            state.SharedItems.OnLeft(_position.Lineage);
+
         _position = MetadataPosition.None;
         _split = Split.None;
         state.SharedItems.Clear();

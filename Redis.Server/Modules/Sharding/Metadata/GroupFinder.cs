@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.Sharding;
 /// from a backup gets a new id, and is called the successor of the original. Thread-safe.
 /// </summary>
 internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, ShardState state,
-    ShardProposals proposals)
+    ShardProposals proposals, GrowthCheck growth)
 {
     private const int MaxRedirects = 5;
 
@@ -87,13 +87,21 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
             return Coordination.DivergedReason;
 
         if (FindPredecessor(digest) is not { } predecessor)
-            return await ProposeAddAsync(ownId, group).ConfigureAwait(false);
+        {
+            return await RefusalOfOtherAsync(address).ConfigureAwait(false)
+                ?? await AddAsync(ownId, group).ConfigureAwait(false);
+        }
 
         if (await ReplaceAsync(predecessor, group.Id).ConfigureAwait(false) is { } refusal)
             return refusal;
 
         return await ProposeNodeListAsync(group, digest).ConfigureAwait(false);
     }
+
+    /// <summary>Adds a new group to the slot table. Returns null on success, or the reason for the failure.</summary>
+    public async Task<string?> AddAsync(string ownId, ShardGroup group) =>
+        await growth.RunAsync().ConfigureAwait(false)
+        ?? await proposals.RunAsync(new ShardWriter(ShardAction.Add).Text(ownId).Group(group)).ConfigureAwait(false);
 
     /// <summary>
     /// Gives a group in the slot table the id of its successor, unless a node of the old group still answers. Returns
@@ -136,8 +144,18 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
         return table?.Groups.FirstOrDefault(known => successor.IsSuccessorOf(known.Id, table.Successors));
     }
 
-    private Task<string?> ProposeAddAsync(string ownId, ShardGroup group) =>
-        proposals.RunAsync(new ShardWriter(ShardAction.Add).Text(ownId).Group(group));
+    private async Task<string?> RefusalOfOtherAsync(string address)
+    {
+        try
+        {
+            await CallShardGroupAsync(address, "MAYGROW").ConfigureAwait(false);
+            return null;
+        }
+        catch (IOException exception)
+        {
+            return GrowthCheck.IsRefusal(exception.Message) ? exception.Message : null;
+        }
+    }
 
     private Task<string?> ProposeNodeListAsync(ShardGroup group, GroupDigest digest)
     {

@@ -65,7 +65,7 @@ internal sealed class SharedItemValues(CommandContext context, ShardState state)
             Users.Adopt(name, rules: null);
     }
 
-    private AclRights? RightsOf(string user) => Users.TryFind(user, out AclRights? rights) ? rights : null;
+    private AclRights? RightsOf(string user) => Users.Find(user) is { IsFromFiles: false } own ? own.Rights : null;
 
     private byte[]? RulesOf(string user)
     {

@@ -33,6 +33,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     private const int KeptTombstones = 1000;
 
     private const string SnapshotField = "raft-common";
+    private const string FormerField = "raft-common-former";
     private const string NoError = "";
 
     // The stamp of a change that the coordinator has ordered. It is the maximum, so no gossiped or merged change wins.
@@ -46,6 +47,10 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     // The key is the kind's digit followed by the name.
     private readonly SortedDictionary<string, Change> _changes = new(StringComparer.Ordinal);
     private readonly SharedItemValues _values = new(context, state);
+
+    // The history of the cluster that this group has left, and the items that it had from there. That cluster may have
+    // deleted them since, and forgotten that.
+    private (string Lineage, SortedSet<string> Keys)? _former;
 
     /// <summary>The version of this group's metadata, which increases with every change.</summary>
     public long Latest { get; private set; }
@@ -187,8 +192,14 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// All items, for the coordinator that this group joins. If this group gossips, the items carry their timestamps.
     /// Otherwise they lose every conflict with the coordinator's items.
     /// </summary>
-    public List<SharedItem> ExportForMerge() =>
-        Export(AllKeys, change => Coordination.IsGossiping ? change.Stamp : OldestStamp);
+    /// <param name="lineage">That of the coordinator; null from release 0.15.0, which may be the former one.</param>
+    public List<SharedItem> ExportForMerge(string? lineage = null)
+    {
+        IEnumerable<string> withheld = _former is var (former, keys) && (lineage ?? former) == former ? keys : [];
+        return Export(AllKeys.Except(withheld), change => Coordination.IsGossiping ? change.Stamp : OldestStamp);
+    }
+
+    public void OnLeft(string lineage) => _former = (lineage, new SortedSet<string>(AllKeys, StringComparer.Ordinal));
 
     /// <summary>The items whose stamps are later than the stamps in a gossiping group's digest.</summary>
     public List<SharedItem> GossipFor(GroupDigest theirs) => Export(
@@ -237,6 +248,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     public string Sync(List<SharedItem> items, long version, bool isComplete, bool listsTombstones)
     {
         Latest = version;
+        _former = null;
         if (isComplete)
             RemoveUnlisted(AllKeys.Where(key => !IsScript(key)), items);
         else if (listsTombstones && ForgetsTombstones)
@@ -259,6 +271,12 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
     public void Save(RdbExtras extras)
     {
+        if (_former is var (lineage, keys))
+        {
+            ShardWriter former = new ShardWriter().Text(lineage).Count(keys.Count);
+            extras.Add(FormerField, keys.Aggregate(former, static (written, key) => written.Text(key)).ToArray());
+        }
+
         if (_changes.Count == 0 && Latest == 0)
             return;
 
@@ -272,6 +290,13 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     public void Restore(RdbExtras extras)
     {
         Clear();
+        _former = null;
+        ShardReader.Restore(extras, FormerField, (ref ShardReader reader) =>
+        {
+            _former = (reader.Text(), new SortedSet<string>(StringComparer.Ordinal));
+            for (int left = reader.Count(); left > 0; left--)
+                _former.Value.Keys.Add(reader.Text());
+        });
         ShardReader.Restore(extras, SnapshotField, (ref ShardReader reader) =>
         {
             Latest = reader.Number();
@@ -303,8 +328,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
             .Skip(KeptTombstones).Where(key => _changes[key].Version <= OldestBasis)];
         foreach (string key in old)
         {
-            bool isDeletionRecorded =
-                KindOf(key) == SharedItemKind.User && ReplicatedUsers.Of(context).TryFind(NameOf(key), out _);
+            bool isDeletionRecorded = KindOf(key) == SharedItemKind.User
+                && ReplicatedUsers.Of(context).Find(NameOf(key)) is { IsFromFiles: false };
             if (!isDeletionRecorded)
                 _changes.Remove(key);
         }

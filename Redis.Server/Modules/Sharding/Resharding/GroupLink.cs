@@ -25,6 +25,7 @@ internal sealed class GroupLink : IDisposable
     private readonly LeaderLink _leader;
     private GroupDigest? _digest;
     private long _revision;
+    private int _listedGroups;
 
     /// <summary>
     /// Connects through one of the nodes in <paramref name="known"/>, and fetches the group's state. If no node answers
@@ -91,7 +92,9 @@ internal sealed class GroupLink : IDisposable
             if (found[i].IsUnreachable)
                 continue;
 
-            foreach (ShardGroup other in found[i].FetchOtherGroups())
+            ShardGroup[] others = [.. found[i].FetchOtherGroups()];
+            found[i]._listedGroups = 1 + others.Length;
+            foreach (ShardGroup other in others)
             {
                 if (found.Exists(one => one.Group.Id == other.Id))
                     continue;
@@ -112,6 +115,20 @@ internal sealed class GroupLink : IDisposable
                 group.Dispose();
             else
                 found.Add(group);
+        }
+    }
+
+    /// <exception cref="IOException">A group is new to another, and one of all may not grow yet.</exception>
+    public static void CheckGrowth(List<GroupLink> groups)
+    {
+        List<GroupLink> reachable = groups.FindAll(group => !group.IsUnreachable);
+        if (reachable.TrueForAll(group => group._listedGroups >= reachable.Count))
+            return;
+
+        foreach (GroupLink group in reachable)
+        {
+            if (group.Call("RAFT.SHARDGROUP", "MAYGROW").Text is var text && GrowthCheck.IsRefusal(text))
+                throw new IOException(text["ERR ".Length..]);
         }
     }
 

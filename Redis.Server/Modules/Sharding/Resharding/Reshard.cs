@@ -53,6 +53,9 @@ internal sealed class Reshard
                 ForgetUnreachableEmptyGroups(groups, output);
 
             reshard = new Reshard(arguments, groups, output, stop);
+            if (!arguments.Reverts)
+                GroupLink.CheckGrowth(groups);
+
             reshard.Run();
             return ExitCode.Success;
         }

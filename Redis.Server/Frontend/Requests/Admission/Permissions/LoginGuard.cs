@@ -13,7 +13,8 @@ namespace Redis.Server.Frontend.Requests;
 /// request                       protection                                      if no barrier can pass
 /// a read or a write             its header names the password, and it is        like any other request
 ///                               checked at its position in the log
-/// the same, before version 11   waits for a barrier                             refused when OutageRules would
+/// the same, before version 11,  waits for a barrier                             refused when OutageRules would
+/// or with a proposed password
 /// a weaker read                 the first in a term waits for a barrier         served
 /// SCRIPT KILL and the like      as a read                                       served
 /// MONITOR, SYNC and the like    waits for a barrier (see LoginProofs)           refused
@@ -74,7 +75,8 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         int version = node.Group.AppliedVersion;
         _login = logins.VerdictFor(LoginUse.Request) == LoginVerdict.NeedsCheck ? login : null;
         _lacksHeaders = version < GroupVersion.OrderedRights && node.Logins.MayLackUsers;
-        bool isCheckedInLog = _login is not null && version >= GroupVersion.CurrentPasswords;
+        bool isCheckedInLog = _login is not null && version >= GroupVersion.CurrentPasswords
+            && !(version >= GroupVersion.StoredUsers && IsOnlyProposed(login));
         PasswordForHeader = isCheckedInLog ? login.Password : "";
     }
 
@@ -123,6 +125,10 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
 
         return command.Name == "psync" ? NoMasterLink : Refusal.UnconfirmedLogin.Reply;
     }
+
+    /// <summary>Whether only this node accepts the password, so that no entry may check it.</summary>
+    private bool IsOnlyProposed(ClientLogin login) => login.IsStillValid
+        && node.Users.Replicated.Find(login.User.Name) is { } stored && stored.Rights?.Accepts(login.Password) != true;
 
     private LoginProof MissingProof(Command command, CommandArgs args)
     {

@@ -7,7 +7,8 @@ namespace Redis.Server.Engine.Acl;
 /// <summary>
 /// What each member's configuration says about the replicated users, as the member has announced it through the log.
 /// A user that inherits its passwords also stores some, for the nodes that configure none. Without the announcements,
-/// those would outlast a rotation in the files, and apply again when a line is removed. Apply thread only.
+/// those would outlast a rotation in the files, and apply again when a line is removed. From
+/// <see cref="GroupVersion.StoredUsers"/> on, they list no users. Apply thread only.
 /// </summary>
 /// <remarks>
 /// An announcement is text. Its first line has the hash with which the member logs in to others as the default user,
@@ -75,6 +76,8 @@ internal sealed class MemberPasswords
         string announcement = AclText.Decode(encoded[sizeof(int)..]);
         ByNode = announcement.Length > 0 ? ByNode.SetItem(node, announcement) : ByNode.Remove(node);
     }
+
+    public void Clear() => ByNode = ByNode.Clear();
 
     public void ForgetFormerMembers() => ByNode = ByNode.RemoveRange(ByNode.Keys.Except(Members));
 

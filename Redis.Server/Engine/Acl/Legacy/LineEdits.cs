@@ -3,7 +3,8 @@ using Redis.Server.Engine.Commands;
 namespace Redis.Server.Engine.Acl;
 
 /// <summary>
-/// Lets an edit of the members' files change a replicated user, so that the last change wins. Apply thread only.
+/// At group version 14, lets an edit of the members' files change a user that a command has stored. From the next
+/// version on, <see cref="UserRules"/> decides. Apply thread only.
 /// </summary>
 /// <remarks>
 /// Each <see cref="LinePart"/> is judged by itself. An edit counts once all members have the same value, and a majority
@@ -45,7 +46,7 @@ internal sealed class LineEdits(CommandContext context, LineAnnouncement announc
 
     public void Apply()
     {
-        if (!_users.Announced.Members.Contains(announcement.Node))
+        if (!_users.Announced.Members.Contains(announcement.Node) || _users.Proposals.HasRecords)
             return;
 
         _users.Lines.Record(announcement);
@@ -89,14 +90,7 @@ internal sealed class LineEdits(CommandContext context, LineAnnouncement announc
         return all.Count == members.Length && all.TrueForAll(one => AreSame(part, one.Now, all[0].Now)) ? all : null;
     }
 
-    private bool AreSame(LinePart part, string first, string second)
-    {
-        if (first == second || part != LinePart.Permissions)
-            return first == second;
-
-        return UserLine.TryParsePermissions(_parser, first) is { } one
-            && UserLine.TryParsePermissions(_parser, second) is { } other && one.HasPermissionsOf(other);
-    }
+    private bool AreSame(LinePart part, string first, string second) => UserLine.AreSame(_parser, part, first, second);
 
     private Verdict Judge(string user, LinePart part)
     {
