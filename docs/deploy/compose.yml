@@ -10,14 +10,17 @@
 # Cluster clients use the nodes' own addresses: node1:6379, node2:6380 and node3:6381. Let this machine know the names by
 # a line in /etc/hosts: 127.0.0.1 node1 node2 node3
 #
-# "--profile groups" before "up" starts a second group of three nodes, on the ports 6382 to 6384. Give it half of the
-# slots: docker compose exec node1 redis-raft-server rebalance node1:6379 node4:6382
+# A second group of three nodes runs on the ports 6382 to 6384. The first command keeps the first group from claiming
+# all slots again if it loses its volumes. The last one gives half of them to the second group.
+#   sed -i.old '/^  command/s/"0:16383"/""/' docs/deploy/compose.yml
+#   docker compose --profile groups up -d
+#   docker compose exec node1 redis-raft-server rebalance node1:6379 node4:6382
 name: redis-on-raft
 
 x-node: &node
   image: redis-on-raft
   pull_policy: never
-  command: ["--raft.follower-proxy", "yes", "--raft.sharding", "yes", "--raft.bootstrap", "node1:6379,node2:6380,node3:6381"]
+  command: ["--raft.follower-proxy", "yes", "--raft.sharding", "yes", "--raft.slot-config", "0:16383", "--raft.bootstrap", "node1:6379,node2:6380,node3:6381"]
   stop_grace_period: 20s
   # A removed node is restarted too, but stays out of the cluster until its volume is emptied.
   restart: unless-stopped

@@ -11,7 +11,8 @@
 # To grow, raise replicas and leave raft.bootstrap as it is. To shrink, call RAFT.NODE REMOVE for the last node, and then
 # lower replicas. If the set grows again, that node joins as a new one, and its volume keeps the old files.
 #
-# To add a group, start the same under another name, without slots and with the same passwords:
+# To add a group, empty raft.slot-config and wait for that update. Then start the same under another name:
+#   sed -i.old '/^ /s/0:16383//' docs/deploy/kubernetes.yml && kubectl apply -f docs/deploy/kubernetes.yml
 #   sed '/secretKeyRef/!s/redis-raft/redis-raft-b/g; s/0:16383//' docs/deploy/kubernetes.yml | kubectl apply -f -
 #   kubectl exec redis-raft-0 -- redis-raft-server rebalance redis-raft-0.redis-raft:6379 redis-raft-b-0.redis-raft-b:6379
 #

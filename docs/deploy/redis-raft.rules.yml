@@ -384,6 +384,16 @@ groups:
           action: "To end the pause sooner, send CLIENT UNPAUSE to any node."
           runbook: "docs/troubleshooting.md#clients-are-paused"
 
+      - alert: RedisRaftFoundsAgain
+        expr: raft_founding_unsafe > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} would found a second cluster, or claim slots, after a loss of disks"
+          action: "redis-raft-server status HOST:PORT names the option to change."
+          runbook: "docs/failures.md#avoid-a-second-cluster"
+
       - alert: RedisRaftProxyHasNoNode
         expr: client_proxy_ready == 0
         for: 30s

@@ -9,7 +9,9 @@
 # Clients on the network redisraft use redisraft.internal:6379, with the first password:
 #   REDISCLI_AUTH=$(cat password) redis-cli -h redisraft.internal INFO raft
 #
-# A second group runs on the machines with the label redisraft2, which may be the same ones. Give it half of the slots:
+# A second group runs on the machines with the label redisraft2, which may be the same ones. First keep the first group
+# from claiming all slots again if it loses its volumes, and wait for that update. Then give half of them away:
+#   sed -i.old '/^    command/s/0:16383/""/' docs/deploy/stack.yml && docker stack deploy -c docs/deploy/stack.yml redisraft
 #   redis-raft-server rebalance redisraft.internal:6379 redisraft2.internal:6379
 #
 # Keep the names in .internal: Docker forwards a name without a healthy task to the public DNS, and nodes would log in
@@ -20,7 +22,7 @@ services:
   redisraft:
     image: redis-on-raft
     hostname: "{{.Node.ID}}.redisraft.internal"
-    command: --raft.follower-proxy yes --raft.sharding yes --raft.bootstrap tasks.redisraft.internal:6379/3
+    command: --raft.follower-proxy yes --raft.sharding yes --raft.slot-config 0:16383 --raft.bootstrap tasks.redisraft.internal:6379/3
     environment: &passwords
       REQUIREPASS_FILE: /run/secrets/redisraft_password
       RAFT_CLUSTER_PASSWORD_FILE: /run/secrets/redisraft_nodes_password

@@ -1,8 +1,7 @@
 # Number of pods. To grow, raise it. To shrink, call RAFT.NODE REMOVE for the last node first.
 replicas: 3
 # The first pods, which bootstrap the cluster when all of them run; later pods join. A change restarts the pods.
-# Keep it when you change replicas, unless it is 1. Then raise it as soon as the new pods have joined, because otherwise
-# the first pod can form a second cluster if it loses its volume.
+# Keep it when you change replicas. But before a single pod can grow, raise it in an upgrade of its own.
 bootstrapReplicas: 3
 
 image:
@@ -15,7 +14,7 @@ imagePullSecrets: []
 
 # raft.cluster-name: a new node joins only a cluster with the same name.
 clusterName: ""
-# raft.slot-config. Empty for a further group, which gets its slots from "rebalance".
+# raft.slot-config. With several groups, it is empty in all of them, and "rebalance" distributes the slots.
 slots: "0:16383"
 # raft.standalone member: every pod appears as a Redis master without cluster support, as programs that check the role
 # expect. This excludes cluster clients and a second group.

@@ -58,12 +58,15 @@ an upgrade keeps using that. An upgrade without --reuse-values forgets any other
 {{- end -}}
 {{- end -}}
 
-{{/* raft.bootstrap. It does not depend on replicas, so scaling restarts no pod. */}}
+{{/* raft.bootstrap. Scaling restarts no pod, unless the first pod would found a cluster alone beside others. */}}
 {{- define "redis-raft.bootstrap" -}}
 {{- $name := include "redis-raft.name" . -}}
 {{- $count := int .Values.bootstrapReplicas -}}
 {{- if or (lt $count 1) (and .Release.IsInstall (gt $count (int .Values.replicas))) -}}
 {{- fail "bootstrapReplicas must be between 1 and replicas, or the cluster never forms" -}}
+{{- end -}}
+{{- if and (eq $count 1) (gt (int .Values.replicas) 1) -}}
+{{- $count = 2 -}}
 {{- end -}}
 {{- range $i := until $count }}{{ if $i }},{{ end }}{{ $name }}-{{ $i }}.{{ include "redis-raft.domain" $ }}:6379{{ end -}}
 {{- end -}}
