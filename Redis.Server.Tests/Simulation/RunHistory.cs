@@ -53,6 +53,9 @@ internal sealed class RunHistory
     /// <summary>What clients send first, if they need a password.</summary>
     public string Login { get; set; } = Swarm.Login;
 
+    /// <summary>When the operator began to replace the default user's password; null until then.</summary>
+    public TimeSpan? LoginChangedAt { get; set; }
+
     /// <summary>The data before the first entry, if there was any.</summary>
     public byte[]? ImportedFile { get; set; }
 

@@ -216,6 +216,12 @@ internal static class Exemptions
     public static bool OperatorTakenForNode(SimulatedNode node, string[] logins) =>
         Use(node.IsUninitialized && logins.Length > 1);
 
+    /// <summary>Without a leader, a node cannot tell if a password was replaced before or after a login.</summary>
+    public static bool ClosedWithUnconfirmedPassword(ClientHistory client, RunHistory history) =>
+        Use(history.LoginChangedAt < client.EndedAt && client.LastAnswered is { Name: "auth" } login
+            && Ascii.Equals(login.Request.Args[^1], Swarm.Password) && login.Met(Condition.Leaderless)
+            && client.Node.Past.Was(Condition.Leaderless, history.LoginChangedAt.Value, client.EndedAt));
+
     /// <summary>Known limit: a script waits for a leader whose password is new, and BUSY refuses CONFIG.</summary>
     public static bool RestartForNewPassword(SimulatedNode node, TimeSpan now) => Use(!node.KnowsLeader
         && node.BusyAt > now - Operators.MaxWait && node.Past.Was(Condition.ScriptOverdue, now - Timeout, now));

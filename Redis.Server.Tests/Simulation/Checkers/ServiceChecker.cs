@@ -91,7 +91,8 @@ internal static class ServiceChecker
             || Exemptions.TokenBehindOutdatedInput(client, history)
             || Exemptions.ClosedInsteadOfError(client) || Exemptions.ClosedAfterRefusedSubscription(client)
             || Exemptions.ClosedForMissedMessages(client) || Exemptions.ClosedForOutputLimit(client, history)
-            || Exemptions.ClosedForNewRole(client) || Exemptions.ClosedWithUser(client, history)))
+            || Exemptions.ClosedForNewRole(client) || Exemptions.ClosedWithUser(client, history)
+            || Exemptions.ClosedWithUnconfirmedPassword(client, history)))
         {
             history.ReportLateness(client.Node, client.EndedAt, client.EndedAt, "connection closed",
                 $"n{client.Node.Id} closed {client.Name} at {client.EndedAt.TotalMilliseconds:0.000} ms, after "

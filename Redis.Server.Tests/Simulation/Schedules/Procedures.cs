@@ -89,6 +89,7 @@ internal sealed class Procedures(SimulatedCluster cluster, RunHistory history, O
             cluster.Options += $" --requirepass {Swarm.NewPassword}";
             change += hasNodeUser ? $" requirepass {Swarm.NewPassword}" : "";
             history.Login = $"AUTH default {Swarm.NewPassword}";
+            history.LoginChangedAt = cluster.Now;
         }
 
         foreach (SimulatedNode node in cluster.Members.ToArray())
