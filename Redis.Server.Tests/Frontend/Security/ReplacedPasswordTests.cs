@@ -70,8 +70,10 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
         Cluster[3].Crash();
         Restart(Cluster[1], LineOf("app", "new"));
         Restart(Cluster[2], LineOf("app", "new"));
-        Assert.That(Warnings(), Is.All.Contains("would accept a replaced one again"));
+        Restart(Cluster[1], "");
+        Assert.That(Accepted("app"), Is.EqualTo(["old", "new"]));
 
+        Restart(Cluster[1], LineOf("app", "new"));
         if (returns)
             Restart(Cluster[3], LineOf("app", "new"));
         else

@@ -159,7 +159,7 @@ internal static class ConfiguredUsers
 
         AclRights? stored = users.Known.Find(UserDirectory.DefaultName)?.Rights;
 
-        // The stored password stays in force until all members have removed it, and even longer in their snapshots.
+        // The stored password stays in force until all members have removed it.
         bool losesPeerLogin = options.PeerCredentials is null && users.Known.Announced.Members.Length > 1;
         bool mayRemove = stored is { NeedsNoPassword: true }
             || (users.Known.InheritsPasswords(AclUser.DefaultName) && !losesPeerLogin);

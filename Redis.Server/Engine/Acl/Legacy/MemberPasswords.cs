@@ -34,7 +34,7 @@ internal sealed class MemberPasswords
 
     public static string Format(string peerPassword, IEnumerable<(string Name, IReadOnlyList<string> Hashes)> users)
     {
-        string lines = string.Concat(users.Select(user => LineOf(user.Name, user.Hashes)));
+        string lines = string.Concat(users.Select(user => $"{string.Join(' ', user.Hashes.Prepend(user.Name))}\n"));
         return peerPassword.Length + lines.Length == 0 ? "" : $"{peerPassword}\n{lines}";
     }
 
@@ -61,14 +61,6 @@ internal sealed class MemberPasswords
 
     /// <summary>For each member, the hashes of each user that it configures.</summary>
     public List<Dictionary<string, string[]>> Parse() => [.. Members.Select(UsersOf)];
-
-    public Dictionary<string, string[]> UsersOf(int member) =>
-        ByNode.GetValueOrDefault(member, "").Split('\n').Skip(1).SkipLast(1)
-            .Select(line => line.Split(' ')).ToDictionary(words => words[0], words => words[1..]);
-
-    /// <summary>Whether a member has announced these passwords. Thread-safe.</summary>
-    public bool Includes(int node, string name, IReadOnlyList<string> hashes) =>
-        ByNode.GetValueOrDefault(node, "").Contains($"\n{LineOf(name, hashes)}", StringComparison.Ordinal);
 
     public void Apply(ReadOnlySpan<byte> encoded)
     {
@@ -101,6 +93,7 @@ internal sealed class MemberPasswords
         ByNode = records.ToImmutable();
     }
 
-    private static string LineOf(string name, IReadOnlyList<string> hashes) =>
-        $"{string.Join(' ', hashes.Prepend(name))}\n";
+    private Dictionary<string, string[]> UsersOf(int member) =>
+        ByNode.GetValueOrDefault(member, "").Split('\n').Skip(1).SkipLast(1)
+            .Select(line => line.Split(' ')).ToDictionary(words => words[0], words => words[1..]);
 }
