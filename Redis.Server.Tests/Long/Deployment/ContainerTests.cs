@@ -266,6 +266,18 @@ internal sealed class ContainerTests
             StringComparison.Ordinal)), Does.Contain("name: redis-raft-clients"));
     }
 
+    [TestCase("compose.yml", "\"--raft.slot-config\", \"\", \"--raft.bootstrap\", \"node1")]
+    [TestCase("stack.yml", "--raft.slot-config \"\" --raft.bootstrap")]
+    [TestCase("kubernetes.yml", "--raft.slot-config\n            - \"\"\n")]
+    public async Task TheStepBeforeASecondGroup_EmptiesTheSlots_InOneLine(string name, string expected)
+    {
+        string file = SourceTree.PathOf("docs", "deploy", name), text = await File.ReadAllTextAsync(file);
+        string script = Regex.Match(text, $"# +sed -i.old '(.*)' docs/deploy/{name}").Groups[1].Value;
+        (int code, string edited) = await ExternalProcess.RunAsync("sed", script, file);
+        Assert.That((code, edited.Split('\n').Except(text.Split('\n')).Count()), Is.EqualTo((0, 1)));
+        Assert.That(edited, Does.Contain(expected));
+    }
+
     /// <summary>The command in the file derives a second group, which leaves all slots to the first one.</summary>
     [Test]
     public async Task AnotherGroupInKubernetes_IsTheSameUnderAnotherName()

@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Tests.Releases;
@@ -46,7 +47,7 @@ internal sealed class ReleasedOperationTests()
     [Test]
     public async Task EachNode_HasTheSameResults()
     {
-        await StartAsync();
+        await StartAsync(GroupVersion.OldestPeer);
 
         Assert.That(await Cluster.AssertAlikeAsync(), Is.EqualTo(Digest));
         foreach (TestNode node in Cluster.Nodes)
@@ -67,7 +68,7 @@ internal sealed class ReleasedOperationTests()
     {
         File.Copy(FileOf(1), FileOf(3), overwrite: true);
 
-        await StartAsync();
+        await StartAsync(GroupVersion.OldestPeer);
 
         foreach (TestNode node in Cluster.Nodes)
         {
@@ -77,12 +78,33 @@ internal sealed class ReleasedOperationTests()
         }
     }
 
+    [Test]
+    public async Task TheRaise_FinishesTheEditOfAMajority_AndChangesNoOtherUser()
+    {
+        string edited = Users.Replace(
+            $"pending on sanitize-payload {OfCommand}", $"pending on sanitize-payload {OfEdit}",
+            StringComparison.Ordinal);
+
+        await StartAsync(GroupVersion.Newest);
+
+        foreach (TestNode node in Cluster.Nodes)
+        {
+            await Eventually.TrueAsync(
+                $"the edit at {node.Address}", async () => await node.AskAsync("ACL", "LIST") == edited);
+        }
+
+        Assert.That(await Cluster.AssertAlikeAsync(), Is.EqualTo(Digest));
+    }
+
     private string FileOf(int id) => Path.Combine(Cluster.Root, $"{id}.conf");
 
-    private async Task StartAsync()
+    private async Task StartAsync(int version)
     {
         for (int id = 1; id <= 3; id++)
-            Cluster.Place($"{id}", FirstPort + id - 1).Start("--include", FileOf(id));
+        {
+            Cluster.Place($"{id}", FirstPort + id - 1)
+                .Start("--include", FileOf(id), "--raft.max-group-version", $"{version}");
+        }
 
         await Task.WhenAll(Cluster.Nodes.Select(node => node.ReadyAsync()));
         await Cluster.SettledAsync();

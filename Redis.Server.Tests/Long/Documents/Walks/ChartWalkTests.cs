@@ -36,6 +36,23 @@ internal sealed class ChartWalkTests
     }
 
     [Test]
+    [Category("Nightly")]
+    public async Task ASinglePod_GrowsAfterAnUpgradeOfItsList_AndThenSurvivesTheLossOfItsVolume()
+    {
+        using Machines machines = await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [HostOf(i)]);
+        ChartRelease release = new(machines);
+        await InstallAsync(release, "replicas=1,bootstrapReplicas=1");
+        await release.UpgradeAsync("bootstrapReplicas=3");
+        await release.RollAsync();
+        await ApplyAsync(release, "replicas=3");
+        await release.ExpectAsync(2, $"{Cli} INFO raft", "raft_num_voting_nodes:3");
+
+        await release.RecreateAllAsync(lost: 0);
+        await release.ReadyAsync();
+        await release.ExpectAsync(0, $"{Cli} GET key", "kept");
+    }
+
+    [Test]
     public async Task ANodeRemovedWhileDown_JoinsInItsNextPod_AndOneRemovedWhileReadyStaysOut()
     {
         using Machines machines = await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [HostOf(i)]);

@@ -45,8 +45,13 @@ internal sealed class AccessTests() : FreshCluster(3, "--raft.cluster-password",
         Assert.That(output.ToString(),
             Does.Contain("WARNING of node ").And.Contain("This node asks clients for no password"));
 
-        foreach (TestNode node in Cluster.Nodes.Where(node => node != leader))
-            Assert.That(await node.AskAsync("CONFIG", "SET", "requirepass", "secret"), Is.EqualTo("+OK"));
+        // The second node makes a majority, so the last one demands the password before it is given it.
+        string[] set = ["CONFIG", "SET", "requirepass", "secret"];
+        TestNode last = Cluster.Nodes.Single(node => node != leader && node != follower);
+        Assert.That(await follower.AskAsync(set), Is.EqualTo("+OK"));
+        Assert.That(await last.AskAsync(set), Does.StartWith("-NOAUTH"));
+        last.Profile = new ClientProfile(null, null, "secret");
+        Assert.That(await last.AskAsync(set), Is.EqualTo("+OK"));
         await leader.PrintedAsync("All nodes have the same users and passwords for clients again");
     }
 
