@@ -8,11 +8,11 @@ public sealed class TidyTests
 {
     /// <summary>
     /// Users of a project inherit its package dependencies. Raft.Storage needs only the standard .NET abstractions for
-    /// logging, configuration, hosting and health checks.
+    /// logging, configuration, hosting and health checks, and Cronos for its schedules.
     /// </summary>
     [TestCase("Raft.Core", "", "")]
     [TestCase("Raft.Storage", "Raft.Core",
-        "Microsoft.Extensions.Diagnostics.HealthChecks.Abstractions Microsoft.Extensions.Hosting.Abstractions"
+        "Cronos Microsoft.Extensions.Diagnostics.HealthChecks.Abstractions Microsoft.Extensions.Hosting.Abstractions"
         + " Microsoft.Extensions.Logging.Abstractions Microsoft.Extensions.Options")]
     public void DependenciesPointOneWay(string project, string allowed, string? packages)
     {

@@ -63,14 +63,17 @@ internal sealed class NodeMeter : IDisposable
     public bool IsObserved => _calls.Enabled || Traces.HasListeners();
 
     /// <summary>Starts measuring a call. <paramref name="kind"/> is, for example, "proposal" or "read".</summary>
-    public Call Begin(string kind)
+    public Call Begin(string kind) =>
+        new(this, kind, Traces.HasListeners() ? StartActivity($"raft.{kind}", ActivityKind.Internal, null) : null);
+
+    /// <summary>Starts a span with the node's tags; null if nothing collects it.</summary>
+    public Activity? StartActivity(string name, ActivityKind kind, string? parentId)
     {
-        Activity? activity = Traces.HasListeners() && !_options.IsWarmUp
-            ? Traces.StartActivity($"raft.{kind}") : null;
+        Activity? activity = _options.IsWarmUp ? null : Traces.StartActivity(name, kind, parentId);
         foreach ((string key, object? value) in _tags)
             activity?.SetTag(key, value);
 
-        return new Call(this, kind, activity);
+        return activity;
     }
 
     /// <summary>Adds the gauge that shows whether the members' state machines have diverged.</summary>
@@ -79,10 +82,19 @@ internal sealed class NodeMeter : IDisposable
         "1 while states differ without a majority, and for an hour after this node's has differed.");
 
     /// <summary>Creates a counter, and returns the function that adds one to it.</summary>
-    public Action AddCounter(string name, string description)
+    public Action AddCounter(string name, string description, params KeyValuePair<string, object?>[] tags)
     {
         Counter<long> counter = _meter.CreateCounter<long>(name, unit: null, description);
-        return () => counter.Add(1, _measurementTags);
+        tags = [.. tags, .. _measurementTags];
+        return () => counter.Add(1, tags);
+    }
+
+    /// <summary>Creates a histogram of seconds, and returns the function that records a duration.</summary>
+    public Action<TimeSpan> AddHistogram(string name, string description, params KeyValuePair<string, object?>[] tags)
+    {
+        Histogram<double> histogram = _meter.CreateHistogram(name, "s", description, tags: null, Seconds);
+        tags = [.. tags, .. _measurementTags];
+        return elapsed => histogram.Record(elapsed.TotalSeconds, tags);
     }
 
     public void RecordSync(TimeSpan elapsed) => _syncs.Record(elapsed.TotalSeconds, _measurementTags);

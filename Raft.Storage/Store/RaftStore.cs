@@ -104,6 +104,8 @@ public sealed partial class RaftStore : IStateMachine<long>, INodeBound<long>
 
     internal StoreEngine Engine => _engine;
 
+    internal ValueCodecs Codecs => _codecs;
+
     internal Committer Committer => _committer ?? CreateCommitter();
 
     /// <summary>

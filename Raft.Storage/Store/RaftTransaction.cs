@@ -68,6 +68,11 @@ public sealed partial class RaftTransaction
     /// <summary>Whether an earlier run of the function has met an obstacle.</summary>
     internal bool HasWaited { get; init; }
 
+    /// <summary>Null if the state is that of a backup.</summary>
+    internal RaftNode<long>? Node => _tables.Node;
+
+    internal int EnqueuedJobs { get; set; }
+
     /// <summary>What the function has to wait for. Its outcome does not count then, whatever it has caught.</summary>
     internal Obstacle? Obstacle { get; private set; }
 

@@ -58,6 +58,9 @@ internal static class Platform
     /// <summary><see cref="TaskScheduler.Default"/>.</summary>
     internal static TaskScheduler Pool => Simulation?.Pool ?? TaskScheduler.Default;
 
+    /// <summary><see cref="System.Random.Shared"/>.</summary>
+    internal static Random Random => Simulation?.Random ?? Random.Shared;
+
     /// <summary><see cref="Environment.SystemPageSize"/>.</summary>
     internal static int PageSize => IsSimulated ? 4096 : Environment.SystemPageSize;
 

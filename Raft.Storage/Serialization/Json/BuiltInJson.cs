@@ -14,6 +14,7 @@ namespace Raft.Storage.Serialization;
 [JsonSerializable(typeof(double))]
 [JsonSerializable(typeof(decimal))]
 [JsonSerializable(typeof(Guid))]
+[JsonSerializable(typeof(DateTimeOffset))]
 [JsonSerializable(typeof(byte[]))]
 internal sealed partial class BuiltInJson : JsonSerializerContext
 {

@@ -30,7 +30,7 @@ internal sealed class StoreMeter(NodeMeter meter)
             "The size at which the store is full; 0 while that is out of reach.", unit: "By");
 
         static KeyValuePair<string, object?> Tag(string table) =>
-            new("raft.table", table == StoreItem.RequestTable ? "(requests)" : table);
+            new("raft.table", table == StoreItem.RequestTable ? "(requests)" : table.Replace('\0', ':'));
     }
 
     private static IEnumerable<(string Name, long Rows, long Bytes)> Sizes(StoreEngine engine)
