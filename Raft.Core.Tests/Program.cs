@@ -16,6 +16,7 @@ internal static class Program
         ["node", string seed] => Show(NodeWorld.Play(NodeWorldSettings.Draw(Number(seed)), Console.Out)),
         ["stores", string first, string count] => NodeSoak.RunStoreSeeds(Number(first), Number(count)),
         ["store", string seed] => Show(StoreWorld.Play(Number(seed), Console.Out)),
+        ["jobs", string seed] => Show(JobWorld.Play(Number(seed), Console.Out)),
         ["show", string seed] => Replay(ScheduleGenerator.Generate(Number(seed))),
         ["replay", string file] => Replay(Schedule.Parse(File.ReadAllText(file))),
         ["replay-nodes", string file] => Show(NodeSchedule.Parse(File.ReadAllText(file)).Run(Console.Out)),
@@ -52,7 +53,7 @@ internal static class Program
     private static int Usage()
     {
         Console.Error.WriteLine(
-            "usage: soak MINUTES | seeds|find-seed FIRST COUNT | nodes|stores FIRST COUNT | node|store|show SEED"
+            "usage: soak MINUTES | seeds|find-seed FIRST COUNT | nodes|stores FIRST COUNT | node|store|jobs|show SEED"
             + " | replay[-nodes] FILE | explore gate|night [NAME…]"
             + " | planted [searches] [libraries|server|NUMBER…] [SHARE/SHARES] | planted-list");
         return 2;

@@ -67,7 +67,7 @@ internal sealed class BankProcesses : IDisposable
 
     private async Task OpenAsync()
     {
-        Start(0, OldFee, sendTime: "01:00:00"); // never finishes its job, so that only the lease's expiry frees it
+        Start(0, OldFee, sendTime: "01:00:00"); // never finishes its jobs, so that only their lapse frees them
         Start(1, OldFee);
         Start(2, OldFee);
         for (int number = 0; number < Customers; number++)
@@ -210,7 +210,7 @@ internal sealed class BankProcesses : IDisposable
         string[] arguments =
         [
             $"--urls=http://{_addresses[Nodes + node]}", $"--Fee={fee}", $"--SendTime={sendTime}",
-            "--LeaseTime=00:00:03", $"--Raft:Address={_addresses[node]}", $"--Raft:Directory=bank-{node}",
+            $"--Raft:Address={_addresses[node]}", $"--Raft:Directory=bank-{node}",
             .. _addresses[..Nodes].Select((member, number) => $"--Raft:Members:{number}={member}"),
             $"--Raft:SnapshotInterval={(node == 2 ? 20_000 : 64 << 20)}", // one restarts from snapshots
             "--Logging:LogLevel:Default=None",

@@ -18,8 +18,8 @@ internal sealed record ExampleSession(
         ["NetworkCounter"] = Counter,
         ["SqliteCounter"] = Counter,
         ["LockService"] = at => new(
-            at[..1], "Type 'acquire", run => run.Ask("acquire door ann 3600", "held by ann"),
-            run => run.Ask("show door", "held by ann")),
+            at[..1], "Type 'lock", run => run.Ask("lock door 30", "held with the fence"),
+            run => Assert.That(run.Ask("lock door 30", "held with the fence "), Is.Not.EqualTo("1"))),
         ["VersionedJobs"] = at => new(
             at[..1], "Type a job", run => run.Ask("wash", "1 listed"), run => run.Ask("", "version 2: wash")),
         ["ExplicitSchema"] = at => new(

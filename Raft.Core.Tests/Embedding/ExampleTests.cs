@@ -166,17 +166,14 @@ public sealed class ExampleTests
     public void LockService_FreesALockOnTime_WhenTheLeaderIsKilled() => Check((addresses, directory) =>
     {
         using ExampleProcess first = Start(0), second = Start(1), third = Start(2);
-        string fence = second.Ask("acquire door ann 3600", "held by ann with number ");
-        third.Ask("acquire door bob 1", $"held by ann with number {fence}");
-        third.Ask("release door 0", "held by ann");
-        second.Ask("acquire door ann 2", $"held by ann with number {fence}");
+        string fence = first.Ask("lock door 30", "held with the fence ");
+        third.Ask("lock door 1", "busy");
         first.Terminate(); // the bootstrap node, which leads
-        third.AskUntil("wait door", "free");
-        second.Ask("show door", "free");
-        string next = third.Ask("acquire door bob 3600", "held by bob with number ");
+        string next = third.Ask("lock door 30", "held with the fence ");
         Assert.That(long.Parse(next, provider: null), Is.GreaterThan(long.Parse(fence, provider: null)));
-        second.Ask($"release door {fence}", "held by bob");
-        second.Ask($"release door {next}", "free");
+        second.Ask("lock door 1", "busy");
+        third.Ask("unlock door", "released");
+        second.Ask("lock door 30", "held with the fence ");
 
         ExampleProcess Start(int node) => new(
             ProgramOf("LockService"), [addresses[node], .. addresses.Where(one => one != addresses[node])], directory);

@@ -25,6 +25,23 @@ public sealed class StoreProgramTests
         foreach ((string key, Order order) in await store.ReadAsync(tx => tx.Scan(orders, descending: true).ToList()))
             Console.WriteLine($"{key}: {order.Count} {order.Item} {order.Tags[0]}");
 
+        RaftQueue<DateTimeOffset> ticks = new("ticks"); // the context lacks this type too
+        TaskCompletionSource ticked = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using (RaftLock held = await store.LockAsync("shop"))
+        {
+            using CancellationTokenSource stop = new();
+            Task schedule = store.RunScheduleAsync("tick", "* * * * * *", ticks, cancellationToken: stop.Token);
+            Task worker = store.RunWorkerAsync(ticks, async (job, lost) =>
+            {
+                await job.CompleteAsync(tx => tx.Set(counters, "tick", job.Value.ToUnixTimeSeconds()), lost);
+                ticked.TrySetResult();
+            }, concurrency: 1, stop.Token);
+            await await Task.WhenAny(ticked.Task, schedule, worker);
+            stop.Cancel();
+            await Task.WhenAll(schedule, worker);
+            Console.WriteLine($"a job has run: {await store.ReadAsync(tx => tx.ContainsKey(counters, "tick"))}");
+        }
+
         await node.TakeSnapshotAsync();
 
         Task<Ticket> OrderAsync(string id, string item, int count) => store.RunOnceAsync(id, new { item, count }, tx =>
@@ -121,6 +138,7 @@ public sealed class StoreProgramTests
             3: 3 nut third
             2: 3 nut second
             1: 2 bolt first
+            a job has run: True
 
             """));
     }

@@ -21,13 +21,12 @@ public sealed class RefusedException(string message) : Exception(message);
 /// <summary>The rules. They may differ from node to node, as during a deploy, and need no version.</summary>
 public sealed class Ledger(RaftStore store, IConfiguration configuration)
 {
+    public static readonly RaftQueue<Receipt> Unsent = new("receipts") { LeaseTime = TimeSpan.FromSeconds(10) };
+
     private static readonly RaftTable<Account> Accounts = new("accounts");
-    private static readonly RaftTable<Receipt> Unsent = new("unsent");
-    private static readonly RaftTable<Guid> Leases = new("leases");
-    private static readonly RaftTable<string> Cursors = new("cursors");
 
     private readonly decimal _fee = configuration.GetValue("Fee", 1m);
-    private readonly TimeSpan _leaseTime = configuration.GetValue("LeaseTime", TimeSpan.FromMinutes(1));
+    private readonly TimeSpan _sendTime = configuration.GetValue("SendTime", TimeSpan.Zero);
 
     public Task<bool> OpenAsync(string name, decimal balance) =>
         store.RunAsync(tx => tx.TryAdd(Accounts, name, new Account(balance)));
@@ -44,34 +43,24 @@ public sealed class Ledger(RaftStore store, IConfiguration configuration)
         Add(tx, transfer.From, -transfer.Amount - _fee);   // if this throws, the line above has no effect
         Add(tx, "bank", _fee);
         Receipt receipt = new(transfer, _fee);
-        tx.Set(Unsent, id, receipt);
+        tx.Enqueue(Unsent, receipt);
         return receipt;
     });
 
-    /// <summary>Leases the next receipt that no other worker has. Returns null if there is none.</summary>
-    /// <remarks>A scan from the beginning would read past every leased receipt each time.</remarks>
-    public Task<RaftItem<Receipt>?> LeaseAsync(Guid claim) => store.RunAsync(tx =>
+    /// <summary>Sends a receipt again if a node fails before recording that, but counts it only once.</summary>
+    public async Task SendAsync(RaftJob<Receipt> job, CancellationToken cancellation)
     {
-        string last = tx.GetValueOrDefault(Cursors, "unsent") ?? "";
-        RaftItem<Receipt>? leased = tx.Scan(Unsent, from: last).Concat(tx.Scan(Unsent, to: last))
-            .FirstOrDefault(job => tx.TryAdd(Leases, job.Key, claim, expiresAfter: _leaseTime));
-        if (leased is not null)
-            tx.Set(Cursors, "unsent", leased.Key);
+        Console.WriteLine($"sending receipt {job.Id}");
+        await Task.Delay(_sendTime, cancellation); // stands for a call of a mail server
+        await job.CompleteAsync(tx =>
+        {
+            Account payer = tx.GetValueOrDefault(Accounts, job.Value.Transfer.From)!;
+            tx.Set(Accounts, job.Value.Transfer.From, payer with { Receipts = payer.Receipts + 1 });
+        }, CancellationToken.None);
+    }
 
-        return leased;
-    });
-
-    /// <summary>Records that a receipt was sent, unless the lease has expired meanwhile.</summary>
-    public Task FinishAsync(RaftItem<Receipt> job, Guid claim) => store.RunAsync(tx =>
-    {
-        if (tx.GetValueOrDefault(Leases, job.Key) != claim)
-            return;
-
-        tx.Remove(Leases, job.Key);
-        tx.Remove(Unsent, job.Key);
-        Account payer = tx.GetValueOrDefault(Accounts, job.Value.Transfer.From)!;
-        tx.Set(Accounts, job.Value.Transfer.From, payer with { Receipts = payer.Receipts + 1 });
-    });
+    public Task<List<RaftDeadJob<Receipt>>> ListFailedAsync() =>
+        store.ReadAsync(tx => tx.ScanDeadJobs(Unsent).Take(100).ToList());
 
     private static void Add(RaftTransaction tx, string name, decimal amount)
     {
@@ -80,40 +69,6 @@ public sealed class Ledger(RaftStore store, IConfiguration configuration)
             throw new RefusedException($"{name} has too little money.");
 
         tx.Set(Accounts, name, account with { Balance = account.Balance + amount });
-    }
-}
-
-/// <summary>Sends receipts, on every node. One is sent again if its worker fails before recording that.</summary>
-public sealed class ReceiptSender(Ledger ledger, IConfiguration configuration) : BackgroundService
-{
-    private readonly TimeSpan _sendTime = configuration.GetValue("SendTime", TimeSpan.Zero);
-
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
-    {
-        while (!stoppingToken.IsCancellationRequested)
-        {
-            if (!await TrySendAsync(stoppingToken))
-                await Task.Delay(TimeSpan.FromMilliseconds(100), stoppingToken);
-        }
-    }
-
-    private async Task<bool> TrySendAsync(CancellationToken stopping)
-    {
-        try
-        {
-            Guid claim = Guid.NewGuid();
-            if (await ledger.LeaseAsync(claim) is not { } job)
-                return false;
-
-            Console.WriteLine($"sending receipt {job.Key}");
-            await Task.Delay(_sendTime, stopping); // stands for a call of a mail server
-            await ledger.FinishAsync(job, claim);
-            return true;
-        }
-        catch (Exception e) when (e is RaftUnavailableException or RaftOutcomeUnknownException)
-        {
-            return false; // a lease that is left behind expires
-        }
     }
 }
 
@@ -140,7 +95,8 @@ public static class Bank
         WebApplicationBuilder builder = WebApplication.CreateBuilder(args);
         builder.Services.AddRaftStore().BindConfiguration("Raft");
         builder.Services.AddHealthChecks().AddCheck<RaftHealthCheck<long>>("ready");
-        builder.Services.AddSingleton<Ledger>().AddHostedService<ReceiptSender>();
+        builder.Services.AddSingleton<Ledger>().AddRaftWorker(Ledger.Unsent, (job, services, cancellation) =>
+            services.GetRequiredService<Ledger>().SendAsync(job, cancellation));
         builder.Services.AddProblemDetails();
         WebApplication app = builder.Build();
         app.UseExceptionHandler(new ExceptionHandlerOptions
@@ -158,6 +114,7 @@ public static class Bank
         app.MapHealthChecks("/ready");
         app.MapGet("/leads", (IRaftNode<long> node) => node.IsLeader);
         app.MapGet("/accounts", (Ledger ledger) => ledger.ListAsync());
+        app.MapGet("/failed-receipts", (Ledger ledger) => ledger.ListFailedAsync());
         app.MapPut("/accounts/{name}", async (Ledger ledger, string name, decimal balance = 100) =>
             await ledger.OpenAsync(name, balance) ? Results.Created() : Results.Conflict());
         app.MapPost("/transfers", (Ledger ledger, [FromHeader(Name = "Idempotency-Key")] string id, Transfer body) =>

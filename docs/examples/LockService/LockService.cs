@@ -1,73 +1,48 @@
 using System.Net.Sockets;
-using System.Text.Json;
 using Raft.Storage;
 
 namespace Embedding;
 
-/// <summary>
-/// The holder of a lock. A holder that was paused may not know that its lock has expired. So it sends the fencing
-/// number with each request to the guarded resource, which refuses a lower number than it has seen.
-/// </summary>
-public sealed record Holder(string Owner, long Fence);
-
-/// <summary>Locks that expire. Each call returns the lock's holder afterwards.</summary>
+/// <summary>The locks that this process holds. If it dies, the others get them after five seconds.</summary>
 public sealed class Locks(RaftStore store)
 {
-    private static readonly RaftTable<Holder> Holders = new("holders");
-    private static readonly RaftTable<long> Counters = new("counters");
+    private static readonly TimeSpan LeaseTime = TimeSpan.FromSeconds(5);
 
-    /// <summary>Takes a free lock. For its owner, this renews the lock, so the call is safe to retry.</summary>
-    public Task<Holder> AcquireAsync(string name, string owner, TimeSpan duration) => store.RunAsync(tx =>
+    private readonly Dictionary<string, RaftLock> _held = [];
+
+    /// <summary>
+    /// A holder that was paused may not know that it has lost its lock. So it sends the fence with each request to the
+    /// guarded resource, which refuses a lower number than it has seen.
+    /// </summary>
+    public async Task<string> LockAsync(string name, TimeSpan maxWait)
     {
-        Holder holder = tx.GetValueOrDefault(Holders, name) ?? new Holder(owner, NextFence(tx));
-        if (holder.Owner == owner)
-            tx.Set(Holders, name, holder, expiresAfter: duration);
-
-        return holder;
-    });
-
-    /// <summary>Frees a lock, unless it has been granted again since it got this number.</summary>
-    public Task<Holder?> ReleaseAsync(string name, long fence) => store.RunAsync(tx =>
-    {
-        Holder? holder = tx.GetValueOrDefault(Holders, name);
-        if (holder?.Fence != fence)
-            return holder;
-
-        tx.Remove(Holders, name);
-        return null;
-    });
-
-    public Task<Holder?> FindAsync(string name) => store.ReadAsync(tx => tx.GetValueOrDefault(Holders, name));
-
-    /// <summary>Waits until the lock is released or expires.</summary>
-    public async Task<Holder?> WaitAsync(string name)
-    {
-        (bool isHeld, long version) = await store.ReadAsync(tx => (tx.ContainsKey(Holders, name), tx.Version));
-        if (!isHeld)
-            return null;
-
-        await foreach (RaftItemChange<Holder> change in store.WatchAsync(Holders, prefix: name, afterVersion: version))
+        using CancellationTokenSource timeout = new(maxWait);
+        try
         {
-            if (change.Key == name && change.IsRemoved)
-                break;
+            RaftLock held = _held[name] = await store.LockAsync(name, LeaseTime, timeout.Token);
+            held.Lost.Register(() => Console.WriteLine($"{name} is no longer held"));
+            return $"held with the fence {held.Fence}";
         }
-
-        return await FindAsync(name);
+        catch (OperationCanceledException)
+        {
+            return "busy";
+        }
     }
 
-    private static long NextFence(RaftTransaction tx)
+    public async Task<string> UnlockAsync(string name)
     {
-        long fence = tx.GetValueOrDefault(Counters, "fence") + 1;
-        tx.Set(Counters, "fence", fence);
-        return fence;
+        if (!_held.Remove(name, out RaftLock? held))
+            return "not held";
+
+        await held.DisposeAsync();
+        return "released";
     }
 }
 
-/// <summary>A lock service. Any node takes commands from its console.</summary>
+/// <summary>Processes that share locks. Each takes commands from its console.</summary>
 public static class LockService
 {
-    private const string Usage =
-        "Type 'acquire LOCK OWNER SECONDS', 'release LOCK NUMBER', 'show LOCK' or 'wait LOCK'.";
+    private const string Usage = "Type 'lock NAME SECONDS' to wait so long for a lock, or 'unlock NAME'.";
 
     /// <summary>Runs one node; its own address comes first.</summary>
     public static async Task<int> Main(string[] arguments)
@@ -86,7 +61,7 @@ public static class LockService
 
     private static async Task RunAsync(string[] addresses)
     {
-        RaftStore store = new(JsonSerializerOptions.Default);
+        RaftStore store = new();
         Locks locks = new(store);
         (string self, string directory) = (addresses[0], $"node-locks-{addresses[0].Split(':')[^1]}");
         await using RaftNode<long> node = await RaftNode.StartAsync(
@@ -94,28 +69,13 @@ public static class LockService
         Console.Error.WriteLine(Usage);
         while (await Console.In.ReadLineAsync() is { } line)
         {
-            try
+            Console.WriteLine(line.Split(' ', StringSplitOptions.RemoveEmptyEntries) switch
             {
-                Console.WriteLine(line.Split(' ', StringSplitOptions.RemoveEmptyEntries) switch
-                {
-                    ["acquire", string name, string owner, string time]
-                        when int.TryParse(time, out int seconds) && seconds > 0 =>
-                        Describe(await locks.AcquireAsync(name, owner, TimeSpan.FromSeconds(seconds))),
-                    ["release", string name, string number] when long.TryParse(number, out long fence) =>
-                        Describe(await locks.ReleaseAsync(name, fence)),
-                    ["show", string name] => Describe(await locks.FindAsync(name)),
-                    ["wait", string name] => Describe(await locks.WaitAsync(name)),
-                    _ => Usage,
-                });
-            }
-            catch (Exception e)
-                when (e is RaftUnavailableException or RaftOutcomeUnknownException or RaftWatchEndedException)
-            {
-                Console.WriteLine(e.Message);
-            }
+                ["lock", string name, string time] when ushort.TryParse(time, out ushort seconds) =>
+                    await locks.LockAsync(name, TimeSpan.FromSeconds(seconds)),
+                ["unlock", string name] => await locks.UnlockAsync(name),
+                _ => Usage,
+            });
         }
     }
-
-    private static string Describe(Holder? holder) =>
-        holder is null ? "free" : $"held by {holder.Owner} with number {holder.Fence}";
 }
