@@ -65,9 +65,9 @@ internal sealed class HostedJobTests
     public async Task InATestCluster_AFakeClockMakesJobsAndOccurrencesDue()
     {
         ManualTime time = new();
-        RaftStore store = new();
-        await using RaftTestCluster<long> cluster =
-            await RaftTestCluster.StartAsync(1, _ => store, options => options with { TimeProvider = time });
+        RaftStore store = null!;
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            1, _ => store = new RaftStore(), options => options with { TimeProvider = time });
         using CancellationTokenSource stop = new();
         using CancellationTokenSource limit = new(Limit);
         await using (await store.LockAsync("door", limit.Token))

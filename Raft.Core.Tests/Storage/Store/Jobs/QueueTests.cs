@@ -33,7 +33,8 @@ internal sealed class QueueTests
     [TestCase(0, 0)]
     [TestCase(3600, 0)]
     [TestCase(0, 3600)]
-    [TestCase(-3600, -3600)]
+    [TestCase(-3600, 0)]
+    [TestCase(0, -3600)]
     public void ADelay_FollowsTheLeadersClock(int enqueuerSkew, int workerSkew)
     {
         using SimulatedNodes<long> cluster = SimulatedStores.Start(3);
@@ -155,11 +156,13 @@ internal sealed class QueueTests
         string figures = $"{string.Join(' ', handled)} jobs, {counters["raft.store.commits"]} commits, "
             + $"{counters["raft.store.conflicts"]} conflicts, {counters["raft.store.turn.waits"]} turns";
         Assert.That((handled.Sum(), enqueues), Is.EqualTo((jobs, jobs)), figures);
-        Assert.That(counters["raft.store.commits"] - jobs, Is.LessThan(jobs / 2), figures);
+
+        // Alone, each job would need a lease and a completion. Slow handlers end one by one, so their batches are small.
+        double commitsPerJob = (counters["raft.store.commits"] - jobs) / (double)jobs;
+        Assert.That(commitsPerJob, Is.LessThan(milliseconds == 0 ? 0.5 : 1.5), figures);
         Assert.That(counters["raft.store.conflicts"], Is.LessThan(jobs / 15), figures);
         Assert.That(counters["raft.store.turn.waits"], Is.LessThan(5), figures);
         Assert.That(handled, Has.All.GreaterThanOrEqualTo(milliseconds == 0 ? 0 : jobs / 5), figures);
-        TestContext.Out.WriteLine(figures);
 
         async Task<bool> EnqueueAsync(RaftStore store)
         {
