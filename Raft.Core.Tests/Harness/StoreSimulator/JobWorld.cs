@@ -150,7 +150,7 @@ internal sealed class JobWorld : IDisposable
             Rule.Holds(job.Attempts.TrueForAll(attempt => attempt.Id == id), $"{job} has run without its transaction");
             Rule.Holds(completions >= job.Completions, $"a completion of {job} is lost");
             Rule.Holds(completions + (isDead ? 1 : 0) <= 1, $"{job} has ended twice");
-            Rule.Holds(end is null || end.Attempts == Work.MaxAttempts, $"{job} is dead after {end?.Attempts} attempts");
+            Rule.Holds(end is null || end.Attempts == Work.MaxAttempts, $"{job} died in attempt {end?.Attempts}");
             bool hasEnded = isDead || completions == 1 || job.HasReturned;
             Rule.Holds(hasEnded == (id is not null), $"{job} has not ended");
         }

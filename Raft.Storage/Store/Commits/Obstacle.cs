@@ -10,6 +10,9 @@ internal sealed class Obstacle(Func<StoreState, bool> hasGone, Func<string> desc
     /// <summary>The function needs the version or the expiry of a row that only a speculative state has.</summary>
     public static readonly Obstacle Commit = new(static _ => true, static () => "an earlier commit did not end");
 
+    /// <summary>The function needs the leader's clock, which a follower learns from the reply to a read.</summary>
+    public static readonly Obstacle LeaderClock = new(static _ => true, static () => "no leader told its time");
+
     /// <summary>Waits until the obstacle has gone from this node's state.</summary>
     /// <param name="engine">Has the state.</param>
     /// <param name="elapsed">How much of its timeout the call has used; null to wait without a limit.</param>
@@ -19,6 +22,9 @@ internal sealed class Obstacle(Func<StoreState, bool> hasGone, Func<string> desc
     {
         RaftNode<long> node = engine.Node;
         TimeSpan? deadline = node.TimeProvider.Elapsed() + node.Options.Timeout - elapsed;
+        if (this == LeaderClock)
+            await engine.ReadAsync(cancellation).ConfigureAwait(false);
+
         while (true)
         {
             Task changed = engine.IndexesChanged.Next;

@@ -12,7 +12,7 @@ internal sealed class JobMeter(NodeMeter meter, string queue)
         meter.AddCounter("raft.jobs.completed", "Jobs that were completed.", Tag(queue));
 
     public Action OnFailed { get; } =
-        meter.AddCounter("raft.jobs.failed", "Attempts whose handler has thrown, or whose lease has lapsed.", Tag(queue));
+        meter.AddCounter("raft.jobs.failed", "Attempts that have thrown, or whose lease has lapsed.", Tag(queue));
 
     public Action OnDead { get; } =
         meter.AddCounter("raft.jobs.dead", "Jobs whose last attempt has failed.", Tag(queue));

@@ -23,7 +23,8 @@ internal enum JobEnding
 /// <param name="Ending">What becomes of the job.</param>
 /// <param name="Error">Why it has failed.</param>
 /// <param name="LapsedStamp">For a lease that seems to have lapsed, its stamp. A renewal saves that lease.</param>
-internal sealed record JobOutcome(string Key, long Claim, JobEnding Ending, string Error = "", long? LapsedStamp = null);
+internal sealed record JobOutcome(
+    string Key, long Claim, JobEnding Ending, string Error = "", long? LapsedStamp = null);
 
 /// <summary>Commits the outcomes of one worker in batches, one at a time. Thread-safe.</summary>
 internal sealed class JobOutcomes<T>(RaftStore store, RaftQueue<T> queue, WatchLoop loop, JobMeter meter)
@@ -81,7 +82,7 @@ internal sealed class JobOutcomes<T>(RaftStore store, RaftQueue<T> queue, WatchL
             {
                 done = _count;
                 loop.Node.Logger.LogWarning(
-                    "{Count} jobs of the queue '{Queue}' may run again, because their outcomes were not stored. {Cause}",
+                    "{Count} jobs of the queue '{Queue}' may run again, because no outcome was stored. {Cause}",
                     done, queue.Name, exception.Message);
             }
         }

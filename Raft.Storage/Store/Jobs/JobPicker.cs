@@ -1,6 +1,6 @@
 namespace Raft.Storage.Store;
 
-/// <summary>Chooses the due jobs that one worker tries to lease, so that workers do not fight. Not thread-safe.</summary>
+/// <summary>Chooses the jobs that a worker tries to lease, so that workers do not fight. Not thread-safe.</summary>
 /// <remarks>
 /// All workers see the same first jobs, and only one gets them. For a job now and then, that race is the quickest way.
 /// But a worker that loses repeatedly leaves the first jobs to the others, and takes only those behind them, as long as

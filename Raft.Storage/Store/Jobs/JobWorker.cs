@@ -166,7 +166,8 @@ internal sealed class JobWorker<T>
     {
         try
         {
-            return new RaftJob<T>(attempt, ValueCodecs.Decode(_store.Codecs.OfTable<T>(), _queue.Name, attempt.Id, body));
+            T value = ValueCodecs.Decode(_store.Codecs.OfTable<T>(), _queue.Name, attempt.Id, body);
+            return new RaftJob<T>(attempt, value);
         }
         catch (SerializationException exception)
         {

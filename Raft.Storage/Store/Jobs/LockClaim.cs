@@ -152,7 +152,7 @@ internal sealed class LockClaim
         return _loop.Now >= _obstacle.SeenAt + timeout;
     }
 
-    /// <summary>A process may have died with many tickets, so all earlier ones go. A waiter adds its own again.</summary>
+    /// <summary>A dead process may have many tickets, so all earlier ones go. A waiter adds its own again.</summary>
     private Task EvictAsync(StoreItem first, StoreState state)
     {
         StoreItem[] lapsed = first.Key == _key

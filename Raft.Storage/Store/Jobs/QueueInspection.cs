@@ -65,6 +65,7 @@ internal static class QueueInspection
         ByteReader reader = new(row.Value.AsSpan(), from: 0);
         int attempts = reader.Int();
         DateTimeOffset failedAt = DateTimeOffset.FromUnixTimeMilliseconds(reader.Long());
-        return new DeadJobRow(row.Key, attempts, Encoding.UTF8.GetString(reader.Take(reader.Remaining)), failedAt, body);
+        string error = Encoding.UTF8.GetString(reader.Take(reader.Remaining));
+        return new DeadJobRow(row.Key, attempts, error, failedAt, body);
     }
 }

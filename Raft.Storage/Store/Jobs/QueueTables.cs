@@ -50,7 +50,7 @@ internal sealed class QueueTables(string queue)
     /// <summary>A <see cref="JobRow"/> for each waiting job, by <see cref="JobKeys.Of"/>.</summary>
     public string Due { get; } = queue + "\0due";
 
-    /// <summary>The same for each running job. Its key stays, so that a job which is returned keeps its place.</summary>
+    /// <summary>The same for each running job. Its key stays, so that a returned job keeps its place.</summary>
     public string Leased { get; } = queue + "\0leased";
 
     /// <summary>The attempts (4 bytes), the time (8) and the error of each dead job, by id.</summary>

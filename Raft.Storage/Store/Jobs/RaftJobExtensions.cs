@@ -31,11 +31,7 @@ public static class RaftJobExtensions
         transaction.Set(queue.Bodies, id, value);
 
         // The time of the latest commit has passed for every worker, whatever the clocks say.
-        StoreState state = transaction.State;
-        long due = delay <= TimeSpan.Zero
-            ? state.Time
-            : WatchLoop.ClusterTimeAt(transaction.Node!, state) + (long)Math.Ceiling(delay.TotalMilliseconds);
-        queue.Tables.Add(transaction, id, due);
+        queue.Tables.Add(transaction, id, delay <= TimeSpan.Zero ? transaction.State.Time : After(transaction, delay));
         return id;
     }
 
@@ -73,7 +69,7 @@ public static class RaftJobExtensions
     /// </param>
     /// <param name="concurrency">The number of handlers that may run at a time.</param>
     /// <param name="cancellationToken">Stops the worker.</param>
-    /// <returns>A task that succeeds after the stop, once the handlers have ended and their jobs are returned.</returns>
+    /// <returns>A task that succeeds once the stopped handlers have ended, and their jobs are returned.</returns>
     /// <exception cref="RaftUnavailableException">The node has stopped, or is a witness.</exception>
     public static Task RunWorkerAsync<T>(
         this RaftStore store, RaftQueue<T> queue, Func<RaftJob<T>, CancellationToken, Task> handler,
@@ -202,6 +198,15 @@ public static class RaftJobExtensions
         this IServiceCollection services, string name, string cron, RaftQueue<DateTimeOffset> queue,
         TimeZoneInfo? timeZone = null, string? storeName = null) =>
         services.AddRaftSchedule(name, cron, queue, static occurrence => occurrence, timeZone, storeName);
+
+    private static long After(RaftTransaction transaction, TimeSpan delay)
+    {
+        RaftNode<long> node = transaction.Node!;
+        if (!node.IsLeader && node.Member.Replica.LeaderTime is null)
+            throw transaction.Meet(Obstacle.LeaderClock);
+
+        return WatchLoop.ClusterTimeAt(node, transaction.State) + (long)Math.Ceiling(delay.TotalMilliseconds);
+    }
 
     private static string NameOf<T>(RaftTransaction transaction, RaftQueue<T> queue)
     {

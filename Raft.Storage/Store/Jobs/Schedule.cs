@@ -31,11 +31,13 @@ internal sealed class Schedule
         _enqueue = enqueue;
         try
         {
-            _expression = CronExpression.Parse(cron, fields.Length > 5 ? CronFormat.IncludeSeconds : CronFormat.Standard);
+            CronFormat format = fields.Length > 5 ? CronFormat.IncludeSeconds : CronFormat.Standard;
+            _expression = CronExpression.Parse(cron, format);
         }
         catch (Exception exception) when (exception is FormatException or MissingSeedException or ArgumentException)
         {
-            throw new ArgumentException($"'{cron}' is no cron expression. {exception.Message}", nameof(cron), exception);
+            throw new ArgumentException(
+                $"'{cron}' is no cron expression. {exception.Message}", nameof(cron), exception);
         }
 
         if (After(0) == long.MaxValue)

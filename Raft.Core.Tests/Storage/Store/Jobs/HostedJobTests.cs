@@ -103,7 +103,8 @@ internal sealed class HostedJobTests
             Mails, (job, lost) => job.CompleteAsync(tx => tx.Increment(Done, job.Value), lost), 8, stop.Token))];
         int guarded = 0;
 
-        await Task.WhenAll(Enumerable.Range(0, jobs).Select(n => stores[n % 3].RunAsync(tx => tx.Enqueue(Mails, $"{n}"))));
+        await Task.WhenAll(
+            Enumerable.Range(0, jobs).Select(job => stores[job % 3].RunAsync(tx => tx.Enqueue(Mails, $"{job}"))));
         await Task.WhenAll(Enumerable.Range(0, 12).Select(async caller =>
         {
             await using RaftLock held = await stores[caller % 3].LockAsync("door", stop.Token);

@@ -42,11 +42,10 @@ internal sealed class QueueTests
         cluster[3].ClockSkew = TimeSpan.FromSeconds(workerSkew);
         List<TimeSpan> starts = [];
         _ = cluster[3].Work(Mails, _ => starts.Add(cluster.Now));
-        cluster[2].Query(tx => 0);
         TimeSpan began = cluster.Now;
 
-        cluster[2].Write(tx => tx.Enqueue(Mails, "never", TimeSpan.MaxValue));
         cluster[2].Write(tx => tx.Enqueue(Mails, "later", TimeSpan.FromSeconds(12)));
+        cluster[2].Write(tx => tx.Enqueue(Mails, "never", TimeSpan.MaxValue));
         cluster[2].Write(tx => tx.Enqueue(Mails, "now"));
         cluster.RunFor(13_000);
 
@@ -112,7 +111,7 @@ internal sealed class QueueTests
     [Test]
     public void AWorker_SurvivesAnEndedWatch_AndEndsWithItsNode()
     {
-        using SimulatedNodes<long> cluster = SimulatedStores.Start(3, o => o with { Timeout = TimeSpan.FromSeconds(2) });
+        using SimulatedNodes<long> cluster = SimulatedStores.Start(3, WithShortTimeout);
         List<string> seen = [];
         Task worker = cluster[3].Work(Mails, job => seen.Add(job.Value));
         cluster.RunFor(100);
@@ -157,7 +156,7 @@ internal sealed class QueueTests
             + $"{counters["raft.store.conflicts"]} conflicts, {counters["raft.store.turn.waits"]} turns";
         Assert.That((handled.Sum(), enqueues), Is.EqualTo((jobs, jobs)), figures);
 
-        // Alone, each job would need a lease and a completion. Slow handlers end one by one, so their batches are small.
+        // Alone, each job would need a lease and a completion. Slow handlers end one by one, in small batches.
         double commitsPerJob = (counters["raft.store.commits"] - jobs) / (double)jobs;
         Assert.That(commitsPerJob, Is.LessThan(milliseconds == 0 ? 0.5 : 1.5), figures);
         Assert.That(counters["raft.store.conflicts"], Is.LessThan(jobs / 15), figures);
@@ -256,7 +255,7 @@ internal sealed class QueueTests
     [Test]
     public void ACompletionWithAnUnknownOutcome_CommitsOnce()
     {
-        using SimulatedNodes<long> cluster = SimulatedStores.Start(3, o => o with { Timeout = TimeSpan.FromSeconds(2) });
+        using SimulatedNodes<long> cluster = SimulatedStores.Start(3, WithShortTimeout);
         List<Task> completions = [];
         _ = cluster[3].Work(Mails, (job, _) =>
         {
@@ -473,6 +472,9 @@ internal sealed class QueueTests
         Assert.That(() => node.Call(_ => kept!.CompleteAsync(tx => tx.Increment(Done, "a"))),
             Throws.InvalidOperationException.With.Message.Contains("within its handler"));
     }
+
+    private static RaftNodeOptions WithShortTimeout(RaftNodeOptions options) =>
+        options with { Timeout = TimeSpan.FromSeconds(2) };
 
     private sealed record OldMail(string To);
 

@@ -81,7 +81,8 @@ internal sealed class ScheduleTests
             cluster.RunFor(3000);
         }
 
-        Assert.That(_seen.Select(at => at.ToString("MM-dd HH:mmzz", CultureInfo.InvariantCulture)), Is.EqualTo(expected));
+        Assert.That(_seen.Select(at => at.ToString("MM-dd HH:mmzz", CultureInfo.InvariantCulture)),
+            Is.EqualTo(expected));
 
         static TimeZoneInfo.TransitionTime LastSunday(int month, int hour) => TimeZoneInfo.TransitionTime
             .CreateFloatingDateRule(new DateTime(1, 1, 1, hour, 0, 0), month, week: 5, DayOfWeek.Sunday);
