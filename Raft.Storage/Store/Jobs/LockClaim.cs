@@ -28,7 +28,7 @@ internal sealed class LockClaim
     private string? _ticket;
     private (long Stamp, TimeSpan SeenAt) _obstacle;
     private TimeSpan? _takenAt;
-    private RaftLock? _held;
+    private long? _fence; // set once the lock is held
 
     public LockClaim(RaftStore store, string name, TimeSpan duration)
     {
@@ -46,9 +46,10 @@ internal sealed class LockClaim
         try
         {
             await _loop.RunAsync(() => StepAsync(cancellation), cancellation).ConfigureAwait(false);
-            RaftLock held = _held ?? throw new OperationCanceledException(cancellation);
+            long fence = _fence ?? throw new OperationCanceledException(cancellation);
             measured?.Succeeded();
-            return held;
+            Lease lease = new(_store, $"the lock '{_name}'", _duration, _takenAt!.Value, Renew, lost: new());
+            return new RaftLock(this, lease, fence);
         }
         catch
         {
@@ -85,8 +86,7 @@ internal sealed class LockClaim
         // After a slow commit, too little of the lease is left for the first renewal, so the lock is taken anew.
         if (isOwn && _takenAt is { } takenAt && _loop.Now - takenAt < _duration / 2)
         {
-            Lease lease = new(_store, $"the lock '{_name}'", _duration, takenAt, Renew, new CancellationTokenSource());
-            _held = new RaftLock(this, lease, fence: first!.Version);
+            _fence = first!.Version;
             return true;
         }
 
