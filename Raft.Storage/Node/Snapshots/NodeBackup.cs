@@ -42,15 +42,32 @@ internal static class NodeBackup
     /// <exception cref="InvalidOperationException">The directory belongs to a node.</exception>
     public static async Task RestoreAsync(RaftNodeOptions options, Stream backup, CancellationToken cancellation)
     {
-        // The checksum is verified before anything is used, so the backup is read twice. A stream that cannot seek is
-        // therefore copied to a temporary file first.
-        using FileStream? copy = backup.CanSeek ? null : new FileStream(
+        using FileStream? copy = await CopyUnlessSeekableAsync(backup, cancellation).ConfigureAwait(false);
+        await Platform.Run(() => Restore(options, copy ?? backup, cancellation), cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// The checksum is verified before anything is used, so a backup is read twice. A stream that cannot seek is
+    /// therefore copied to a temporary file first. Returns null for any other.
+    /// </summary>
+    public static async Task<FileStream?> CopyUnlessSeekableAsync(Stream backup, CancellationToken cancellation)
+    {
+        if (backup.CanSeek)
+            return null;
+
+        FileStream copy = new(
             Path.GetTempFileName(), FileMode.Open, FileAccess.ReadWrite, FileShare.None, BufferSize,
             FileOptions.DeleteOnClose);
-        if (copy is not null)
+        try
+        {
             await backup.CopyToAsync(copy, cancellation).ConfigureAwait(false);
-
-        await Platform.Run(() => Restore(options, copy ?? backup, cancellation), cancellation).ConfigureAwait(false);
+            return copy;
+        }
+        catch
+        {
+            await copy.DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
     }
 
     /// <summary>Runs the writer. If the writer throws, the exception reaches the reader through the pipe.</summary>

@@ -29,6 +29,8 @@ internal sealed class ValueCodecs
         Instances.Add(this, null);
     }
 
+    public bool AreJson => _serializer is JsonRaftSerializer;
+
     /// <summary>The format of a table with values of this type.</summary>
     /// <exception cref="ArgumentException">The JSON options have no metadata for the type.</exception>
     public ValueCodec<T> OfTable<T>() =>
