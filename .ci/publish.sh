@@ -13,7 +13,7 @@
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 version=$(sed -n 's|.*<VersionPrefix>\(.*\)</VersionPrefix>.*|\1|p' "$root/Directory.Build.props")
-packages=(Raft.Core Raft.Storage redis-raft-server RedisOnRaft.StackExchange.Redis)
+packages=(Raft.Core Raft.Storage Raft.Storage.AspNetCore redis-raft-server RedisOnRaft.StackExchange.Redis)
 targets=(node standalone)
 
 fail() {

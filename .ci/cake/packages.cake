@@ -1,13 +1,15 @@
 // The NuGet packages, and their public API.
 
 Task("Pack")
-    .Description("Makes the NuGet packages in artifacts/packages: Raft.Core, Raft.Storage, the server as a tool, and "
-        + "RedisOnRaft.StackExchange.Redis.")
+    .Description("Makes the NuGet packages in artifacts/packages: Raft.Core, Raft.Storage, Raft.Storage.AspNetCore, "
+        + "the server as a tool, and RedisOnRaft.StackExchange.Redis.")
     .IsDependentOn("Build")
     .Does(() =>
 {
     CleanDirectory(artifacts + Directory("packages")); // a stale package is not always rebuilt
-    foreach (var project in new[] { "Raft.Core", "Raft.Storage", "Redis.Server", "Redis.Server/InProcess" })
+    string[] projects =
+        { "Raft.Core", "Raft.Storage", "Raft.Storage/AspNetCore", "Redis.Server", "Redis.Server/InProcess" };
+    foreach (var project in projects)
     {
         DotNetPack(project, new DotNetPackSettings
         {
@@ -40,7 +42,8 @@ Task("ApiCompatibility")
     XmlPoke($"{directory}/Directory.Build.props", framework, XmlPeek("Directory.Build.props", framework));
     var options = "-p:RestoreForceEvaluate=true -p:TreatWarningsAsErrors=false -p:RunAnalyzers=false"
         + " -p:NuGetAudit=false";
-    foreach (var project in new[] { "Raft.Core", "Raft.Storage", "Redis.Server/InProcess" })
+    string[] projects = { "Raft.Core", "Raft.Storage", "Raft.Storage/AspNetCore", "Redis.Server/InProcess" };
+    foreach (var project in projects.Where(project => DirectoryExists($"{directory}/{project}")))
     {
         var name = GetFiles($"{project}/*.csproj").Single().GetFilenameWithoutExtension();
         Call(directory, "dotnet", $"pack {project} --output baseline {options}");

@@ -22,13 +22,14 @@ public sealed class LibraryPackageTests
         CopyDependencies(Directory.CreateDirectory(_cli["other"]).FullName);
         AddNamesake("Raft.Storage", "0.99.0");
         AddNamesake("Raft.Storage", "99.0.0");
+        AddNamesake("Raft.Storage.AspNetCore", "0.99.0");
         await File.WriteAllTextAsync(_cli["nuget.config"], """
             <configuration>
               <packageSources><clear /><add key="R&amp;D feed" value="other" /></packageSources>
             </configuration>
             """);
 
-        await DotNetCli.RunInSourcesAsync(SourceTree.Root, "dotnet", "pack", "Raft.Storage", "--no-build",
+        await DotNetCli.RunInSourcesAsync(SourceTree.Root, "dotnet", "pack", "Raft.Storage/AspNetCore", "--no-build",
             "-c", DotNetCli.Configuration, "-o", _cli["packages"], "-p:IsRelease=true",
             $"-p:NuGetConfig={_cli["programs", "nuget.config"]}");
     }
@@ -67,6 +68,24 @@ public sealed class LibraryPackageTests
             Throws.Nothing);
     }
 
+    /// <summary>The settings of Raft.Storage for Native AOT must reach the program too.</summary>
+    [Test]
+    public async Task TheTicketService_BuildsFromTheWebPackage_WhichBringsExactlyItsOwnRaftStorage()
+    {
+        await _cli.RunAsync("programs", "dotnet", "new", "web", "-o", "tickets", "--no-restore");
+        await _cli.RunAsync(
+            "programs/tickets", "dotnet", "add", "package", "Raft.Storage.AspNetCore", "--version", "0.*");
+        File.Copy(Path.Combine(SourceTree.Root, "docs", "examples", "Tickets", "Tickets.cs"),
+            _cli["programs/tickets", "Program.cs"], overwrite: true);
+        string trimsMetadata =
+            await _cli.RunAsync("programs/tickets", "dotnet", "build", "-t:Build", "-getProperty:IlcTrimMetadata");
+
+        using ZipArchive package = OpenPackage("Raft.Storage.AspNetCore");
+        using StreamReader manifest = new(package.GetEntry("Raft.Storage.AspNetCore.nuspec")!.Open());
+        Assert.That(await manifest.ReadToEndAsync(), Does.Match(@"id=""Raft\.Storage"" version=""\[[\d.]+\]"""));
+        Assert.That(trimsMetadata.Trim(), Is.EqualTo("false"));
+    }
+
     /// <summary>A mapping of all names would undo what the user has mapped.</summary>
     [Test]
     public async Task AnInheritedMapping_IsOnlyExtended()
@@ -83,12 +102,13 @@ public sealed class LibraryPackageTests
             $"-p:NuGetConfig={written}", $"-p:PackageOutputPath={_cli["packages"]}");
 
         Assert.That(XDocument.Load(written).Descendants("package").Select(name => name.Attribute("pattern")!.Value),
-            Is.EqualTo((string[])["Raft.Core", "Raft.Storage"]));
+            Is.EqualTo((string[])["Raft.Core", "Raft.Storage", "Raft.Storage.AspNetCore"]));
     }
 
     /// <summary>NuGet takes a package with an asset for any framework as compatible with all of them.</summary>
     [TestCase("Raft.Core")]
     [TestCase("Raft.Storage")]
+    [TestCase("Raft.Storage.AspNetCore")]
     public void APackage_HasAssetsOnlyForItsFramework(string name)
     {
         using ZipArchive package = OpenPackage(name);
@@ -105,7 +125,8 @@ public sealed class LibraryPackageTests
         using ZipArchive package = OpenPackage("Raft.Storage");
         using Stream manifest = package.GetEntry("Raft.Storage.nuspec")!.Open();
         IEnumerable<string> versions = XDocument.Load(manifest).Descendants()
-            .Where(element => element.Name.LocalName == "dependency" && element.Attribute("id")!.Value != "Raft.Core")
+            .Where(element => element.Name.LocalName == "dependency")
+            .Where(element => element.Attribute("id")!.Value is not ("Raft.Core" or "Cronos")) // not a part of .NET
             .Select(element => element.Attribute("version")!.Value);
 
         Assert.That(versions, Is.Not.Empty.And.All.EqualTo("11.0.0"));
@@ -120,7 +141,7 @@ public sealed class LibraryPackageTests
     }
 
     private ZipArchive OpenPackage(string name) =>
-        ZipFile.OpenRead(Directory.GetFiles(_cli["packages"], $"{name}.*.nupkg").Single());
+        ZipFile.OpenRead(Directory.GetFiles(_cli["packages"], $"{name}.?.*.nupkg").Single());
 
     /// <summary>Copies the third-party packages that this project's build restored, to serve as a feed.</summary>
     private static void CopyDependencies(string feed)

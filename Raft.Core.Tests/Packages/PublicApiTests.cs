@@ -15,6 +15,7 @@ public sealed class PublicApiTests
     [
         new TestCaseData(typeof(RaftServer).Assembly).SetArgDisplayNames("Raft.Core"),
         new TestCaseData(typeof(RaftLog).Assembly).SetArgDisplayNames("Raft.Storage"),
+        new TestCaseData(typeof(RaftWebExtensions).Assembly).SetArgDisplayNames("Raft.Storage.AspNetCore"),
     ];
 
     [Test]
@@ -30,8 +31,8 @@ public sealed class PublicApiTests
     [TestCaseSource(nameof(Packages))]
     public void EveryNewStableTypeAppearsInAnExample(object package)
     {
-        string[] released = File.ReadAllLines(
-            Path.Combine(SourceTree.Root, ((Assembly)package).GetName().Name!, "PublicAPI.Shipped.txt"));
+        string folder = ((Assembly)package).GetName().Name!.Replace(".Asp", "/Asp", StringComparison.Ordinal);
+        string[] released = File.ReadAllLines(Path.Combine(SourceTree.Root, folder, "PublicAPI.Shipped.txt"));
         string examples = string.Join('\n', Directory
             .EnumerateFiles(Path.Combine(SourceTree.Root, "docs", "examples"), "*.cs", SearchOption.AllDirectories)
             .Select(File.ReadAllText));

@@ -72,6 +72,56 @@ public sealed class StoreProgramTests
         partial class ShopJson : JsonSerializerContext;
         """;
 
+    private const string WebShop = """
+        using System.Text.Json.Serialization;
+        using Microsoft.AspNetCore.Builder;
+        using Microsoft.AspNetCore.DataProtection;
+        using Microsoft.Extensions.Caching.Distributed;
+        using Microsoft.Extensions.DependencyInjection;
+        using Microsoft.Extensions.Logging;
+        using Raft.Storage;
+
+        RaftTable<Order> orders = new("orders", new RaftIndex<Order>("item", order => order.Item));
+        RaftStore store = new(ShopJson.Default.Options);
+        WebApplicationBuilder builder = WebApplication.CreateSlimBuilder(args);
+        builder.Logging.ClearProviders();
+        builder.Services.AddKeyedSingleton("shop", store).AddRaftStore("shop").BindConfiguration("Raft");
+        builder.Services.AddRaftCache("shop").AddDataProtection().PersistKeysToRaftStore("shop");
+        builder.Services.ConfigureHttpJsonOptions(json => json.SerializerOptions.TypeInfoResolver = ShopJson.Default);
+        WebApplication app = builder.Build();
+        app.MapRaftStore("/store", "shop", allowWrites: true).AllowAnonymous();
+        app.MapGet("/events", context => store.WatchAsEvents(orders).ExecuteAsync(context));
+        await app.StartAsync();
+
+        await store.RunAsync(tx => tx.Set(orders, "1", new Order("bolt", 2)));
+        await store.RunAsync(tx => tx.TrySetRow(
+            "orders", "1", "{\"Item\":\"nut\",\"Count\":3}", tx.GetRow("orders", "1")!.Version));
+        IDistributedCache cache = app.Services.GetRequiredService<IDistributedCache>();
+        IDataProtector protector = app.Services.GetDataProtector("shop");
+        await cache.SetStringAsync("key", protector.Protect("secret"));
+        Console.WriteLine(protector.Unprotect((await cache.GetStringAsync("key"))!));
+
+        using HttpClient client = new(new SocketsHttpHandler { UseProxy = false });
+        string url = app.Urls.First();
+        Console.WriteLine((await client.GetStringAsync($"{url}/store")).Contains("?table=orders"));
+        Console.WriteLine((await client.GetStringAsync($"{url}/store?table=orders&key=1")).Contains("nut"));
+        using StreamReader events = new(await client.GetStreamAsync($"{url}/events"));
+        string? line;
+        while ((line = await events.ReadLineAsync()) is not null && !line.Contains("key"))
+            continue;
+
+        Console.WriteLine(line);
+        using MemoryStream backup = new();
+        await app.Services.GetRequiredKeyedService<IRaftNode<long>>("shop").BackupAsync(backup);
+        await app.StopAsync();
+        Console.WriteLine(await store.ReadBackupAsync(backup, tx => tx.GetValueOrDefault(orders, "1")));
+
+        record Order(string Item, int Count);
+
+        [JsonSerializable(typeof(Order))]
+        partial class ShopJson : JsonSerializerContext;
+        """;
+
     private static readonly string[] Asynchronous =
     [
         "await store.RunAsync(async tx => await Task.Yield());",
@@ -143,6 +193,32 @@ public sealed class StoreProgramTests
             """));
     }
 
+    [TestCase("PublishTrimmed")]
+    [TestCase("PublishAot")]
+    [Category("Nightly")]
+    [Platform("Linux", Reason = "Native AOT needs a C linker.")]
+    public async Task APublishedWebService_HasItsPageCacheKeyRingAndEvents(string property)
+    {
+        using TemporaryDirectory directory = new();
+        await WriteProjectAsync(directory, WebShop);
+        await DotNetCli.RunInSourcesAsync(directory.Path,
+            "dotnet", "publish", "-o", "published", "--use-current-runtime", "--self-contained", $"-p:{property}=true",
+            "-p:EnableConfigurationBindingGenerator=true");
+        string[] at = TestCluster.FreeAddresses(2);
+
+        string output = await DotNetCli.RunInSourcesAsync(directory.Path, Path.Combine(directory["published"], "Shop"),
+            $"--urls=http://{at[0]}", $"--Raft:Address={at[1]}", $"--Raft:Members:0={at[1]}", "--Raft:Directory=data");
+
+        Assert.That(output, Is.EqualTo("""
+            secret
+            True
+            True
+            data: {"key":"1","value":{"item":"nut","count":3},"endsTransaction":true}
+            Order { Item = nut, Count = 3 }
+
+            """));
+    }
+
     /// <summary>The project gets what the package would give it. Warnings of the trimmer are errors.</summary>
     private static async Task WriteProjectAsync(TemporaryDirectory directory, string program)
     {
@@ -163,6 +239,7 @@ public sealed class StoreProgramTests
                 <FrameworkReference Include="Microsoft.AspNetCore.App" />
                 <Reference Include="{typeof(RaftServer).Assembly.Location}" />
                 <Reference Include="{typeof(RaftStore).Assembly.Location}" />
+                <Reference Include="{typeof(RaftWebExtensions).Assembly.Location}" />
               </ItemGroup>
             </Project>
             """);

@@ -58,7 +58,8 @@ internal sealed class PlantedBugRunner(IReadOnlyDictionary<string, LibraryCompil
     {
         PlantedBug[] bugs = [.. Lists.SelectMany(list => list.Read())];
         string? failure = FindMissingTest(Libraries) ?? FindMissingTest(Server)
-            ?? SourceCopy.Prepare(bugs) ?? LibraryCompiler.Check("Redis.Server");
+            ?? SourceCopy.Prepare(bugs) ?? LibraryCompiler.Check("Redis.Server")
+            ?? LibraryCompiler.Check("Raft.Storage/AspNetCore");
         Console.WriteLine(failure ?? $"All {bugs.Length} bugs can be planted, and compile.");
         return failure is null ? 0 : 1;
     }

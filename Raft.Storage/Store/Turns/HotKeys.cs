@@ -15,6 +15,8 @@ internal sealed class HotKeys(long maxBytes)
     /// <summary>Whether all keys of all tables count as hot.</summary>
     public bool IsEverything { get; set; }
 
+    public IEnumerable<KeyRange> Ranges => _keys.Select(key => KeyRange.OfKey(key.Table, key.Key)).Concat(_ranges);
+
     /// <summary>At least the bytes that a range takes in a claim.</summary>
     public static long SizeOf(KeyRange range) =>
         BytesPerRange + (BytesPerChar * ((long)range.Table.Length + range.From.Length + (range.To?.Length ?? 0)));

@@ -92,6 +92,8 @@ internal sealed class TurnOrder
 
     public int Count => _places.Count;
 
+    public IEnumerable<TurnClaim> Claims => _places.Select(place => place.Claim);
+
     public TurnPlace? PlaceOf(long lane) => _byLane.GetValueOrDefault(lane);
 
     /// <summary>Returns the tables at which the order may have changed.</summary>

@@ -80,6 +80,16 @@ internal sealed class TurnQueue(RaftNode<long> node, StoreEngine engine, CommitS
         }
     }
 
+    /// <summary>The claims of all nodes that stand now. They no longer change.</summary>
+    public TurnClaim[] ListClaims()
+    {
+        lock (_lock)
+        {
+            _lanes.Order.DropLapsed(Now);
+            return [.. _lanes.Order.Claims];
+        }
+    }
+
     /// <summary>Called when a commit of a turn has been answered.</summary>
     public void OnVerdict()
     {

@@ -22,7 +22,9 @@ internal sealed class PublishingTests
     private static readonly string Script = SourceTree.PathOf(".ci", "publish.sh");
     private static readonly string Publish = $"'{Script}' release . v{Version}";
     private static readonly string[] Packages =
-        ["Raft.Core", "Raft.Storage", "redis-raft-server", "RedisOnRaft.StackExchange.Redis"];
+    [
+        "Raft.Core", "Raft.Storage", "Raft.Storage.AspNetCore", "redis-raft-server", "RedisOnRaft.StackExchange.Redis",
+    ];
 
     private PublishingHosts _hosts = null!;
     private string _firstChecksum = "";
@@ -152,6 +154,7 @@ internal sealed class PublishingTests
         (string project, string root) = name switch
         {
             "redis-raft-server" => ("Redis.Server", ".."),
+            "Raft.Storage.AspNetCore" => ("Raft.Storage/AspNetCore", "../.."),
             "RedisOnRaft.StackExchange.Redis" => ("Redis.Server/InProcess", "../.."),
             _ => (name, ".."),
         };
