@@ -28,6 +28,7 @@ public sealed class ExampleListingTests
     [TestCase("library/raft-differences.md")]
     [TestCase("embedding.md")]
     [TestCase("library/store.md")]
+    [TestCase("library/aspnetcore.md")]
     [TestCase("library/state-machines.md")]
     [TestCase("library/embedding-deploys.md")]
     public void QuotedCodeIsInItsExample(string page)

@@ -34,6 +34,9 @@ internal sealed record ExampleSession(
             [.. Hosted(at[1]), $"--urls=http://{at[0]}"], at[0], put: "settings/color", get: "view?local=true", 2),
         ["Bank"] = at => Web(
             [.. Hosted(at[1]), $"--urls=http://{at[0]}"], at[0], put: "accounts/color", get: "accounts", 2),
+        ["Tickets"] = at => Web(
+            [.. Hosted(at[1]), $"--urls=http://{at[0]}", "--Secret=x"], at[0],
+            put: "tickets/color?customer=ann&title=Help", get: "tickets?customer=ann", 2),
         ["SharedPortService"] = at => Web(
             [.. Hosted(at[0]), $"--urls=http://{at[0]}", "--Secret=x"], at[0], put: "orders/color", get: "orders", 1),
     };

@@ -113,6 +113,13 @@ public sealed class ExampleTests
     }
 
     [Test]
+    public async Task Tickets_KeepsItsLoginCacheEventsAndJobs_WhenANodeIsKilled()
+    {
+        using TemporaryDirectory directory = new();
+        await TicketProcesses.CheckAsync(ProgramOf("Tickets"), TestCluster.FreeAddresses(6), directory.Path);
+    }
+
+    [Test]
     public void NetworkCounter_LosesNoWrite_WhenANodeIsKilled() => Check((addresses, directory) =>
         CounterProcesses.Check("dotnet", [ProgramOf("NetworkCounter")], addresses, directory));
 
