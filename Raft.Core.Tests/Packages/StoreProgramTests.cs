@@ -220,7 +220,7 @@ public sealed class StoreProgramTests
     }
 
     /// <summary>The project gets what the package would give it. Warnings of the trimmer are errors.</summary>
-    private static async Task WriteProjectAsync(TemporaryDirectory directory, string program)
+    internal static async Task WriteProjectAsync(TemporaryDirectory directory, string program)
     {
         await File.WriteAllTextAsync(directory["Program.cs"], program);
         await File.WriteAllTextAsync(directory["Shop.csproj"], $"""
