@@ -73,6 +73,6 @@ BenchmarkTask("MemoryBenchmark", "memory",
 Task("LibraryBenchmark")
     .Description("Compares RaftNode with other Raft libraries, on Linux; --libraries=raft,dotnext,kommander, "
         + "--rounds=N, --only=LOAD, --failover, --groups, --store, --output=FILE; --verify checks with strace that "
-        + "writes wait for a follower's disk.")
+        + "writes wait for a follower's disk; --postgres=FOLDER compares the store with the PostgreSQL in that folder.")
     .Does(() => DotNetRun("benchmarks/LibraryBenchmark/LibraryBenchmark.csproj", PassedOn(),
         new DotNetRunSettings { Configuration = configuration }));

@@ -88,19 +88,7 @@ internal sealed class Cluster : IDisposable
         return answered == 0 ? double.NaN : Stopwatch.GetElapsedTime(lost, answered).TotalMilliseconds;
     }
 
-    public void Dispose()
-    {
-        foreach (Process process in _processes)
-        {
-            process.Kill();
-            process.WaitForExit();
-            process.Dispose();
-        }
-
-        Directory.Delete(_directory, recursive: true);
-    }
-
-    private async Task<T> RequestAsync<T>(int node, string command)
+    public async Task<T> RequestAsync<T>(int node, string command)
     {
         Process process = _processes[node];
         await process.StandardInput.WriteLineAsync(command);
@@ -111,6 +99,18 @@ internal sealed class Cluster : IDisposable
         }
 
         throw new IOException($"node {node} has exited");
+    }
+
+    public void Dispose()
+    {
+        foreach (Process process in _processes)
+        {
+            process.Kill();
+            process.WaitForExit();
+            process.Dispose();
+        }
+
+        Directory.Delete(_directory, recursive: true);
     }
 
     // The ports are below the ephemeral range, from which the first nodes' connections would take later nodes' ports.

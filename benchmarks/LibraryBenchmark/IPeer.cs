@@ -51,4 +51,7 @@ internal interface IPeer
 
     /// <summary>The heap that an item with a key of 16 characters and a value of 40 bytes takes.</summary>
     double MeasureItemBytes() => double.NaN;
+
+    /// <summary>Answers a command that only this peer knows.</summary>
+    Task<object> ExecuteAsync(string[] command) => throw new ArgumentException($"Unknown command {command[0]}.");
 }

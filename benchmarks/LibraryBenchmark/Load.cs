@@ -21,6 +21,18 @@ internal enum Work
 
     /// <summary>Reads as many items as the load has bytes.</summary>
     Scan,
+
+    /// <summary>Adds a row to a table with a unique and a plain index.</summary>
+    Insert,
+
+    /// <summary>Enqueues a job, and waits until a worker has leased and completed it.</summary>
+    Job,
+
+    /// <summary>Finds a row by a unique index.</summary>
+    LookUp,
+
+    /// <summary>Reads consecutive rows of a plain index.</summary>
+    Page,
 }
 
 /// <summary>
@@ -45,6 +57,10 @@ internal sealed record Load(int Callers, int Bytes, Work Work = Work.Plain)
         Work.Increment => "one key",
         Work.Get => "get",
         Work.Set => $"set {Bytes} B",
+        Work.Insert => "insert",
+        Work.Job => "job",
+        Work.LookUp => "look-up",
+        Work.Page => "page",
         _ => $"scan {Bytes} items",
     };
 
@@ -57,9 +73,12 @@ internal sealed record Load(int Callers, int Bytes, Work Work = Work.Plain)
         byte[] payload = new byte[Bytes];
         Random.Shared.NextBytes(payload);
         Func<ValueTask>? call = Work == Work.Plain ? PlainCall(peer, payload) : await peer.PrepareAsync(Work, payload);
-        if (call is null)
-            return new LoadResult(0, 0, double.NaN, double.NaN, double.NaN, null);
+        return call is null
+            ? new LoadResult(0, 0, double.NaN, double.NaN, double.NaN, null) : await RunAsync(call, milliseconds);
+    }
 
+    public async Task<LoadResult> RunAsync(Func<ValueTask> call, int milliseconds)
+    {
         long answers = 0;
         long failures = 0;
         string? failure = null;

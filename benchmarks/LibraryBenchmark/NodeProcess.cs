@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Runtime;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Benchmarks.LibraryBenchmark.Records;
 
 namespace Benchmarks.LibraryBenchmark;
 
@@ -18,11 +19,18 @@ internal static class NodeProcess
     public static readonly JsonSerializerOptions Json =
         new() { NumberHandling = JsonNumberHandling.AllowNamedFloatingPointLiterals };
 
+    // Each has a function of its own, so that a baseline's process never loads a type that its build may lack.
+    private static readonly Dictionary<string, Func<IPeer>> Peers = new(IPeer.Libraries)
+    {
+        [StoreRecords.Name] = () => new StoreRecords(),
+        [IndexFill.Name] = () => new IndexFill(),
+    };
+
     /// <param name="arguments">The library, the directory, this node's number, and the ports of all nodes.</param>
     public static async Task<int> RunAsync(string[] arguments)
     {
         bool hasManyGroups = arguments[3..].Length > Cluster.Nodes.Length;
-        IPeer peer = hasManyGroups ? new ManyGroups() : IPeer.Libraries[arguments[0]]();
+        IPeer peer = hasManyGroups ? new ManyGroups() : Peers[arguments[0]]();
         Directory.CreateDirectory(arguments[1]);
         await peer.StartAsync([.. arguments[3..].Select(Number)], Number(arguments[2]), arguments[1]);
 
@@ -51,7 +59,7 @@ internal static class NodeProcess
         ["item-bytes"] => peer.MeasureItemBytes(),
         ["load", string callers, string bytes, string work, string milliseconds] =>
             await new Load(Number(callers), Number(bytes), Enum.Parse<Work>(work)).RunAsync(peer, Number(milliseconds)),
-        _ => throw new ArgumentException($"Unknown command {command[0]}."),
+        _ => await peer.ExecuteAsync(command),
     };
 
     /// <summary>The timestamp of the first acknowledged proposal at this node; 0 if there is none in 20 s.</summary>

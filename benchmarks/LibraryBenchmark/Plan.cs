@@ -26,6 +26,9 @@ internal sealed record Plan
     /// <summary>Whether to measure transactions and keys instead of plain entries.</summary>
     public bool MeasuresStore { get; init; }
 
+    /// <summary>The folder with PostgreSQL's programs. If it is set, the store is compared with PostgreSQL.</summary>
+    public string? Postgres { get; init; }
+
     /// <summary>Whether to run <see cref="SyncCheck"/> instead of measuring.</summary>
     public bool Verifies { get; init; }
 
@@ -44,6 +47,7 @@ internal sealed record Plan
             "--failover" => plan with { MeasuresFailover = true },
             "--groups" => plan with { MeasuresGroups = true },
             "--store" => plan with { MeasuresStore = true },
+            "--postgres" => plan with { Postgres = Path.GetFullPath(value()) },
             "--verify" => plan with { Verifies = true },
             "--output" => plan with { Output = value() },
             _ => null,

@@ -28,6 +28,9 @@ internal abstract class KeyedPeer(IStateMachine<long> machine) : IPeer
 
     public virtual double MeasureItemBytes() => double.NaN;
 
+    public virtual Task<object> ExecuteAsync(string[] command) =>
+        throw new ArgumentException($"Unknown command {command[0]}.");
+
     protected static string KeyFor(byte[] value) =>
         value.Length > 1000 ? IPeer.Accounts[Random.Shared.Next(LargeKeys)] : IPeer.AnyAccount;
 
