@@ -19,7 +19,7 @@ namespace Raft.Storage;
 /// replicated. So it may use the clock, random numbers and exceptions, and may change with each deploy. But it may run
 /// several times, so it must change nothing except through its <see cref="RaftTransaction"/>.
 /// </remarks>
-public sealed partial class RaftStore : IStateMachine<long>, INodeBound<long>
+public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
 {
     private const string IsSynchronous =
         "The function of a transaction cannot be async, because it may run several times. Await before or after it.";
@@ -309,7 +309,7 @@ public sealed partial class RaftStore : IStateMachine<long>, INodeBound<long>
     void IStateMachine<long>.Restore(Stream snapshot) => _engine.Restore(snapshot);
 
     /// <summary>Throws at once, and not through a task, so that a function which calls the store fails.</summary>
-    private static void EnsureCallable<T>(Func<RaftTransaction, T> function)
+    internal static void EnsureCallable<T>(Func<RaftTransaction, T> function)
     {
         ArgumentNullException.ThrowIfNull(function);
         RaftTransaction.ThrowIfRunning();

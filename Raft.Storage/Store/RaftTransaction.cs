@@ -13,7 +13,7 @@ namespace Raft.Storage;
 /// A key is any valid Unicode text; another one throws an <see cref="ArgumentException"/>. A value that cannot be
 /// stored, or that this build cannot read, throws a <see cref="SerializationException"/>.
 /// </remarks>
-public sealed partial class RaftTransaction
+public sealed class RaftTransaction
 {
     // Follows the function into tasks that it starts, which could otherwise call the store for it.
     private static readonly AsyncLocal<RaftTransaction?> Running = new();
@@ -23,6 +23,7 @@ public sealed partial class RaftTransaction
     private readonly ValueCodecs _codecs;
     private readonly TransactionRecord? _record; // null if the transaction only reads
     private readonly int _thread = Environment.CurrentManagedThreadId;
+    private TransactionIndexes? _indexes;
     private long _now; // 0 until the function asks
     private volatile bool _hasEnded;
 
@@ -75,6 +76,10 @@ public sealed partial class RaftTransaction
 
     /// <summary>What the function has to wait for. Its outcome does not count then, whatever it has caught.</summary>
     internal Obstacle? Obstacle { get; private set; }
+
+    internal KnownTables Tables => _tables;
+
+    private TransactionIndexes Indexes => _indexes ??= new TransactionIndexes(this, _tables, _record);
 
     private long NowMilliseconds => _now != 0
         ? _now : _now = Math.Max(_state.Time, _tables.Node?.Member.Replica.ClusterClock.Estimate ?? 0);
@@ -192,7 +197,7 @@ public sealed partial class RaftTransaction
             return false;
 
         record.Touch(row, lifetime);
-        OnWritten(table.Name, key);
+        _indexes?.OnWritten(table.Name, key);
         return true;
     }
 
@@ -238,6 +243,52 @@ public sealed partial class RaftTransaction
     {
         ArgumentNullException.ThrowIfNull(prefix);
         return Enumerate(KeyRange.OfPrefix(NameOf(table), prefix, from, to), descending, _codecs.OfTable<T>());
+    }
+
+    /// <summary>Finds the row that has a key in a unique index.</summary>
+    /// <typeparam name="T">The type of the table's values.</typeparam>
+    /// <param name="index">The index.</param>
+    /// <param name="key">What the selector returns for the row.</param>
+    /// <returns>Null if there is no such row.</returns>
+    /// <exception cref="ArgumentException">The index is not unique.</exception>
+    /// <exception cref="RaftDuplicateException">Several rows have the key.</exception>
+    public RaftItem<T>? Find<T>(RaftIndex<T> index, string key)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        return Indexes.Find(index, key);
+    }
+
+    /// <summary>Enumerates the rows that have a key in an index, in the order of their own keys.</summary>
+    /// <inheritdoc cref="Find" path="/typeparam|/param"/>
+    public IEnumerable<RaftItem<T>> FindAll<T>(RaftIndex<T> index, string key)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        return Indexes.Query(index, IndexRange.OfKey(key), descending: false);
+    }
+
+    /// <summary>
+    /// Enumerates rows in the order of their keys in an index, and then of their own keys. Only what is enumerated
+    /// counts as read, so use <c>Take</c> as a limit. To return the items from the function, call <c>ToList</c>.
+    /// </summary>
+    /// <remarks>The loop may write. It gets to each row at most once.</remarks>
+    /// <typeparam name="T">The type of the table's values.</typeparam>
+    /// <param name="index">The index.</param>
+    /// <param name="prefix">What the keys in the index begin with.</param>
+    /// <param name="from">The lowest key in the index, which is included.</param>
+    /// <param name="to">The upper bound, which is not included.</param>
+    /// <param name="descending">Whether to begin with the highest key. The bounds keep their meaning.</param>
+    /// <param name="after">Where the page before has ended, from <see cref="RaftIndex{T}.CursorAfter"/>.</param>
+    /// <exception cref="ArgumentException">The cursor is not valid.</exception>
+    public IEnumerable<RaftItem<T>> Scan<T>(
+        RaftIndex<T> index, string prefix = "", string? from = null, string? to = null, bool descending = false,
+        string? after = null)
+    {
+        ArgumentNullException.ThrowIfNull(prefix);
+        IndexRange range = IndexRange.Of(KeyRange.OfPrefix("", prefix, from, to));
+        if (!string.IsNullOrEmpty(after))
+            range = range.After(ByIndexKey.FromCursor(after), descending);
+
+        return Indexes.Query(index, range, descending);
     }
 
     /// <exception cref="InvalidOperationException">The caller is a function of a store.</exception>
@@ -313,7 +364,7 @@ public sealed partial class RaftTransaction
     {
         EnsureValid(key);
         RecordForWrite().Write(table, key, value, LifetimeOf(expiresAfter));
-        OnWritten(table, key);
+        _indexes?.OnWritten(table, key);
     }
 
     /// <summary>
@@ -344,8 +395,29 @@ public sealed partial class RaftTransaction
         return new InvalidOperationException("The function has to wait, and will run again. Nothing was written.");
     }
 
+    internal bool HasWritten(string table, string key) => _record?.FindWrite(table, key) is not null;
+
     internal TransactionRecord RecordForWrite() =>
         _record ?? throw new InvalidOperationException("A function of ReadAsync cannot write. Use RunAsync.");
+
+    internal void EnsureOpen()
+    {
+        if (_hasEnded)
+        {
+            throw new InvalidOperationException(
+                "The transaction has ended with its function. Do not keep it, and return a scan with ToList.");
+        }
+
+        // A race could lose a read, which would then not be validated.
+        if (_record is not null)
+            EnsureOnOwnThread();
+    }
+
+    internal void EnsureOnOwnThread()
+    {
+        if (_thread != Environment.CurrentManagedThreadId)
+            throw new InvalidOperationException("A transaction can be used only on the thread of its function.");
+    }
 
     private static long LifetimeOf(TimeSpan? expiresAfter) => expiresAfter <= TimeSpan.Zero
         ? throw new ArgumentOutOfRangeException(nameof(expiresAfter), expiresAfter, "The time must be positive.")
@@ -362,9 +434,9 @@ public sealed partial class RaftTransaction
         EnsureValid(key);
         TransactionRecord record = RecordForWrite();
         LocalIndex[] indexes = _tables.IndexesOf(table);
-        IndexKey[]? keys = indexes is [] ? null : KeysOf(table, indexes, key, value, bytes);
+        IndexKey[]? keys = indexes is [] ? null : Indexes.KeysOf(table, indexes, key, value, bytes);
         record.Write(table.Name, key, bytes, lifetime, keys);
-        OnWritten(table.Name, key);
+        _indexes?.OnWritten(table.Name, key);
     }
 
     /// <summary>The lifetime with which a write keeps a key's expiry; null if the key does not exist.</summary>
@@ -399,25 +471,6 @@ public sealed partial class RaftTransaction
         EnsureOpen();
         _tables.Note(table);
         return table.Name;
-    }
-
-    private void EnsureOpen()
-    {
-        if (_hasEnded)
-        {
-            throw new InvalidOperationException(
-                "The transaction has ended with its function. Do not keep it, and return a scan with ToList.");
-        }
-
-        // A race could lose a read, which would then not be validated.
-        if (_record is not null)
-            EnsureOnOwnThread();
-    }
-
-    private void EnsureOnOwnThread()
-    {
-        if (_thread != Environment.CurrentManagedThreadId)
-            throw new InvalidOperationException("A transaction can be used only on the thread of its function.");
     }
 
     /// <summary>

@@ -17,7 +17,7 @@ internal static class DeadJobsView
 
         foreach (DeadJobRow job in jobs.Take(RowViews.PageSize))
         {
-            RaftRow body = new(new StoreItem(queue, job.Id, job.Body ?? []), tx.StoresJson);
+            RaftRow body = new(new StoreItem(queue, job.Id, job.Body ?? []), tx.Tables.Codecs.AreJson);
             html.Add($"""
                 <article><h2><code>{Excerpt(job.Id)}</code></h2>
                 <small>Attempts: {job.Attempts}. The last one failed at {job.FailedAt}.</small>

@@ -75,7 +75,7 @@ internal static class RowViews
         }
 
         bool isEditable = allowsWrites && json is not null;
-        if (isEditable && !tx.KnowsTypeOf(table))
+        if (isEditable && tx.Tables.Find(table) is null)
             html.Add($"""<span class="problem">This node has not used the table, so it cannot check an edit.</span>""");
 
         html.Add($"</p>");

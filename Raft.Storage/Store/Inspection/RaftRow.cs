@@ -2,7 +2,7 @@ using Raft.Storage.Store;
 
 namespace Raft.Storage;
 
-/// <summary>A row of any table, read without its type by <see cref="RaftTransaction.GetRow"/>.</summary>
+/// <summary>A row of any table, read without its type by <see cref="RaftInspectionExtensions.GetRow"/>.</summary>
 public sealed class RaftRow
 {
     private static readonly long LatestTime = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
