@@ -52,7 +52,7 @@ public sealed class RaftTransaction
     }
 
     /// <summary>
-    /// The cluster's time, by which keys expire, as this node estimates it. It stays the same within one run of the
+    /// The leader's time, by which keys expire, as this node estimates it. It stays the same within one run of the
     /// function, and is never earlier than a commit that the function sees.
     /// </summary>
     public DateTimeOffset Now
@@ -81,8 +81,7 @@ public sealed class RaftTransaction
 
     private TransactionIndexes Indexes => _indexes ??= new TransactionIndexes(this, _tables, _record);
 
-    private long NowMilliseconds => _now != 0
-        ? _now : _now = Math.Max(_state.Time, _tables.Node?.Member.Replica.ClusterClock.Estimate ?? 0);
+    private long NowMilliseconds => _now != 0 ? _now : _now = EstimateTime();
 
     /// <summary>Gets a value.</summary>
     /// <typeparam name="T">The type of the table's values.</typeparam>
@@ -427,6 +426,15 @@ public sealed class RaftTransaction
     {
         ArgumentNullException.ThrowIfNull(key);
         _ = StrictUtf8.Encoding.GetByteCount(key);
+    }
+
+    private long EstimateTime()
+    {
+        if (Node is not { } node)
+            return _state.Time;
+
+        bool knowsLeadersClock = node.IsLeader || node.Member.Replica.LeaderTime is not null;
+        return knowsLeadersClock ? WatchLoop.ClusterTimeAt(node, _state) : throw Meet(Obstacle.LeaderClock);
     }
 
     private void Write<T>(RaftTable<T> table, string key, T value, byte[] bytes, long lifetime)

@@ -24,8 +24,9 @@ internal sealed class RowFactsTests(bool allowsDowngrade)
     public void Stop() => _cluster.Dispose();
 
     [Test]
-    public void Now_AdvancesWithoutCommits_AndIsTheTimeByWhichKeysExpire()
+    public void Now_AdvancesWithoutCommits_AndIsTheTimeByWhichKeysExpire([Values(0, 10, -10)] int skewSeconds)
     {
+        Follower.ClockSkew = TimeSpan.FromSeconds(skewSeconds);
         DateTimeOffset before = Follower.Transact(tx => tx.TryAdd(Numbers, "a", 1, 2 * Minute) ? tx.Now : default);
         _cluster.RunFor(Minute);
 

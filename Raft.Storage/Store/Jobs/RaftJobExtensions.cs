@@ -199,14 +199,8 @@ public static class RaftJobExtensions
         TimeZoneInfo? timeZone = null, string? storeName = null) =>
         services.AddRaftSchedule(name, cron, queue, static occurrence => occurrence, timeZone, storeName);
 
-    private static long After(RaftTransaction transaction, TimeSpan delay)
-    {
-        RaftNode<long> node = transaction.Node!;
-        if (!node.IsLeader && node.Member.Replica.LeaderTime is null)
-            throw transaction.Meet(Obstacle.LeaderClock);
-
-        return WatchLoop.ClusterTimeAt(node, transaction.State) + (long)Math.Ceiling(delay.TotalMilliseconds);
-    }
+    private static long After(RaftTransaction transaction, TimeSpan delay) =>
+        transaction.Now.ToUnixTimeMilliseconds() + (long)Math.Ceiling(delay.TotalMilliseconds);
 
     private static string NameOf<T>(RaftTransaction transaction, RaftQueue<T> queue)
     {

@@ -107,6 +107,7 @@ public static class Bank
                 RaftOutcomeUnknownException => 504,                    // retry with the same id
                 ArgumentException { ParamName: "requestId" } => 422,   // another request has used the id
                 RefusedException => 409,                               // thrown by your own function
+                RaftDuplicateException => 409,                         // a unique index has the key already
                 BadHttpRequestException bad => bad.StatusCode,
                 _ => 500,
             },
