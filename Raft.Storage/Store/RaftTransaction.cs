@@ -69,9 +69,6 @@ public sealed class RaftTransaction
     /// <summary>Whether an earlier run of the function has met an obstacle.</summary>
     internal bool HasWaited { get; init; }
 
-    /// <summary>Null if the state is that of a backup.</summary>
-    internal RaftNode<long>? Node => _tables.Node;
-
     internal int EnqueuedJobs { get; set; }
 
     /// <summary>What the function has to wait for. Its outcome does not count then, whatever it has caught.</summary>
@@ -430,11 +427,11 @@ public sealed class RaftTransaction
 
     private long EstimateTime()
     {
-        if (Node is not { } node)
+        if (_tables.Node is not { } node)
             return _state.Time;
 
         bool knowsLeadersClock = node.IsLeader || node.Member.Replica.LeaderTime is not null;
-        return knowsLeadersClock ? WatchLoop.ClusterTimeAt(node, _state) : throw Meet(Obstacle.LeaderClock);
+        return knowsLeadersClock ? StoreEngine.ClusterTimeAt(node, _state) : throw Meet(Obstacle.LeaderClock);
     }
 
     private void Write<T>(RaftTable<T> table, string key, T value, byte[] bytes, long lifetime)

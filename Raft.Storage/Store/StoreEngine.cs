@@ -78,6 +78,13 @@ internal sealed class StoreEngine(object owner)
     private Binding Bound =>
         _binding ?? throw NodeBinding.Unbound(owner, owner is RaftStore ? "AddRaftStore" : "AddRaftNode");
 
+    /// <summary>The leader's clock, which is right even if this node's own is not.</summary>
+    public static long ClusterTimeAt(RaftNode<long> node, StoreState state)
+    {
+        long? ofLeader = node.IsLeader ? null : node.Member.Replica.LeaderTime;
+        return Math.Max(ofLeader ?? node.Member.Replica.ClusterClock.Estimate, state.Time);
+    }
+
     /// <param name="node">The node.</param>
     /// <param name="maxBytes">The size that the program allows at most.</param>
     public void Bind(RaftNode<long> node, long maxBytes = SizeLimit.Unlimited)

@@ -21,6 +21,8 @@ public sealed class ContinuationTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(60);
     private static readonly RaftTable<int> Numbers = new("numbers");
+    private static readonly RaftTable<int> Indexed = new("indexed", new RaftIndex<int>("value", value => $"{value}"));
+    private static readonly RaftQueue<DateTimeOffset> Ticks = new("ticks");
 
     /// <summary>Calls that wait for a leader. They run in this order on one cluster.</summary>
     private static readonly OrderedDictionary<string, Func<Member, CancellationToken, Task>> ClusterCalls = new()
@@ -55,6 +57,10 @@ public sealed class ContinuationTests
         ["RaftStore.RunAsync(function)"] = (m, c) => m.Store.RunAsync(tx => tx.Increment(Numbers, "a"), c),
         ["RaftStore.RunOnceAsync(requestId, request, function)"] = (m, c) => m.Store.RunOnceAsync("id", 1, _ => 1, c),
         ["RaftStore.ReadAsync(function)"] = (m, c) => m.Store.ReadAsync(tx => tx.Version, c),
+        ["RaftStore.FillIndexesAsync(table)"] = (m, c) => m.Store.FillIndexesAsync(Indexed, c),
+        ["RaftStore.DropIndexAsync(table, indexName)"] = (m, c) => m.Store.DropIndexAsync(Indexed, "former", c),
+        ["RaftJobExtensions.LockAsync(store, name)"] = (m, c) => m.Store.LockAsync("a", c),
+        ["RaftJobExtensions.LockAsync(store, name, leaseTime)"] = (m, c) => m.Store.LockAsync("b", Limit, c),
         ["RaftNode.LeadAsync()"] = (m, c) => After(m.Node.LeadAsync(c), () => m.Node.HandOverToAsync(m.Node.NodeId)),
         ["RaftNode.HandOverAsync()"] = (m, c) => m.Node.HandOverAsync(c),
         ["RaftNode.HandOverToAsync(nodeId)"] = (m, c) => m.Node.HandOverToAsync(m.Other, c),
@@ -86,6 +92,23 @@ public sealed class ContinuationTests
         ["RaftServiceCollectionExtensions.AcceptRaftNodeLossAsync(services, name)"] =
             p => WithServicesAsync(services => p.Await(services.AcceptRaftNodeLossAsync())),
         ["RaftLeaderService.LeadAsync(term)"] = p => WithNodeAsync(node => LeadAsync(node, p)),
+        ["RaftInspectionExtensions.ReadBackupAsync(store, backup, function)"] = p => WithStoreAsync(async store =>
+        {
+            MemoryStream backup = new();
+            await store.Engine.Node.BackupAsync(backup);
+            await p.Await(store.ReadBackupAsync(backup, tx => tx.Version));
+        }),
+        ["RaftJobExtensions.RunWorkerAsync(store, queue, handler, concurrency)"] =
+            p => StopAsNodeAsync(p, (store, stop) => store.RunWorkerAsync(Ticks, (_, _) => Task.CompletedTask, 1, stop)),
+        ["RaftJobExtensions.RunScheduleAsync(store, name, cron, queue, timeZone)"] =
+            p => StopAsNodeAsync(p, (store, stop) => store.RunScheduleAsync("s", "* * * * *", Ticks, null, stop)),
+        ["RaftJobExtensions.RunScheduleAsync(store, name, cron, queue, value, timeZone)"] = p => StopAsNodeAsync(
+            p, (store, stop) => store.RunScheduleAsync("s", "* * * * *", Ticks, at => at, null, stop)),
+        ["RaftJob.CompleteAsync(function)"] = p => WithStoreAsync(store => CompleteJobAsync(store, p)),
+        ["RaftLock.DisposeAsync()"] =
+            p => WithStoreAsync(async store => await p.Await((await store.LockAsync("a")).DisposeAsync().AsTask())),
+        ["RaftLock.Lost"] = p => WithStoreAsync(async store => await After(
+            p.Await((await store.LockAsync("a", TimeSpan.FromSeconds(2))).Lost), () => FailAsync(store.Engine.Node))),
         ["RaftTransport.ConnectAsync(address)"] = ConnectAsync,
         ["RaftTransport.AcceptAsync(connection)"] = AcceptAsync,
         ["RaftTestCluster.StartAsync(nodes, stateMachine, settings)"] =
@@ -112,6 +135,10 @@ public sealed class ContinuationTests
     [
         "IStateMachine.Capture()", "IStateMachine.CaptureDigest()", "RaftStateMachine.CaptureDigest()",
         "RaftStateMachine.CaptureJsonDigest()", "RaftHostOptions.Adjust(change)",
+
+        // These only register calls of RunWorkerAsync and RunScheduleAsync, which have rows.
+        "RaftJobExtensions.AddRaftWorker(services, queue, handler, concurrency, storeName)",
+        "RaftJobExtensions.AddRaftSchedule(services, name, cron, queue, value, timeZone, storeName)",
 
         // The log of a host of Raft.Core reports from its own thread, as its documentation says.
         "RaftLog.Synced", "RaftLog.Failed",
@@ -252,6 +279,40 @@ public sealed class ContinuationTests
         await using RaftNode<long> node = await RaftNode.StartAsync(Lone(), new TestCounters());
         await node.ProposeAsync(TestCounters.Add(1, 1));
         await use(node);
+    }
+
+    private static async Task WithStoreAsync(Func<RaftStore, Task> use)
+    {
+        RaftStore store = new();
+        await using RaftNode<long> node = await RaftNode.StartAsync(Lone(), store);
+        await store.RunAsync(tx => tx.Enqueue(Ticks, DateTimeOffset.UnixEpoch));
+        await use(store);
+    }
+
+    private static Task StopAsNodeAsync(Probe probe, Func<RaftStore, CancellationToken, Task> run) =>
+        WithStoreAsync(async store =>
+        {
+            using CancellationTokenSource stop = new();
+            Task observed = probe.Await(run(store, stop.Token));
+            RunAsNode(stop.Cancel);
+            await observed;
+        });
+
+    private static async Task CompleteJobAsync(RaftStore store, Probe probe)
+    {
+        using CancellationTokenSource stop = new();
+        TaskCompletionSource<Task> completing = new();
+        Task worker = store.RunWorkerAsync(Ticks, Handle, 1, stop.Token);
+        await await probe.Await(completing.Task); // which continues on the handler's thread
+        await stop.CancelAsync();
+        await worker;
+
+        Task Handle(RaftJob<DateTimeOffset> job, CancellationToken cancellation)
+        {
+            Task observed = probe.Await(job.CompleteAsync(_ => { }, cancellation));
+            completing.SetResult(observed);
+            return observed;
+        }
     }
 
     private static async Task WithTestClusterAsync(Func<RaftTestCluster<long>, Task> use)

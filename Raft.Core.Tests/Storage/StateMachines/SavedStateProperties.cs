@@ -19,6 +19,8 @@ internal sealed class SavedStateProperties
         ["RaftStore._codecs"] = "serializers",
         ["RaftStore._lock"] = "a lock",
         ["RaftStore._committer"] = "runs this node's calls, and knows the turns, which are only advice",
+        ["RaftStore._tables"] = "the tables that this node's program has used",
+        ["StoreEngine.IndexesChanged"] = "wakes this node's work on indexes",
         ["StoreEngine.owner"] = "names the store in messages",
         ["StoreEngine.Lock"] = "a lock",
         ["StoreEngine.Feeds"] = "serves this node's watches",
@@ -29,6 +31,13 @@ internal sealed class SavedStateProperties
         ["ChangeHistory._owner"] = "only saves copying",
         ["ChangeHistory.hasRows"] = "a function",
         ["StoreState._owner"] = "only saves copying",
+        ["StoreState.IndexChanges"] = "only wakes this node's work on indexes",
+        ["StoreState._latestIndexId"] = "makes local ids",
+        ["StoredTable.owner"] = "only saves copying",
+        ["StoredIndex.id"] = "a local id for the generation, which is compared",
+        ["IndexKey.Index"] = "a local id for the generation, which is compared",
+        ["StoredIndex.LatestFill"] = "only keeps nodes from doing the same work",
+        ["StoredIndex.Changes"] = "only spares an audit",
         ["RaftStateMachine`3._states"] = "a serializer",
         ["RaftStateMachine`3._commands"] = "a serializer",
         ["RaftStateMachine`3._results"] = "a serializer",
@@ -85,7 +94,8 @@ internal sealed class SavedStateProperties
     public void AStore_IsEqualOnANodeThatRestartsFromSnapshots()
     {
         Random random = new(1);
-        RaftTable<int>[] tables = [new(""), new("a"), new("gr\u00f6\u00dfe")];
+        RaftIndex<int> index = new("value", value => $"{value}");
+        RaftTable<int>[] tables = [new(""), new("a", index), new("gr\u00f6\u00dfe")];
         using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new RaftStore());
         for (int round = 0; round < 8; round++)
         {
@@ -187,6 +197,7 @@ internal sealed class SavedStateProperties
         ItemTree<ByKey> tree => tree.All().ToList(), // whose shape depends on the order of the changes
         ItemTree<ByVersion> tree => tree.All().ToList(),
         ItemTree<ByExpiry> tree => tree.All().ToList(),
+        ItemTree<ByIndexKey> tree => tree.All().ToList(),
         Jobs => typeof(Jobs).BaseType!.GetFields(Private)
             .Where(field => !Exempt.ContainsKey($"{field.DeclaringType!.Name}.{field.Name}"))
             .ToDictionary(field => field.Name, field => field.GetValue(value)),

@@ -41,6 +41,8 @@ internal sealed class Obstacle(Func<StoreState, bool> hasGone, Func<string> desc
 
             await changed.WaitAsync(left ?? Timeout.InfiniteTimeSpan, node.TimeProvider, cancellation)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (cancellation.IsCancellationRequested)
+                await Platform.Yield(); // off the thread that has cancelled the token
         }
     }
 

@@ -7,7 +7,7 @@ internal sealed class JobAttempt : IDisposable
     private readonly QueueTables _tables;
     private readonly string _key;
     private readonly long _claim;
-    private readonly Lease _lease;
+    private readonly RowLease _lease;
     private readonly CancellationTokenRegistration _stopping;
     private readonly Lock _lock = new();
     private volatile Completion? _completing; // the latest call of CompleteAsync, which ends with that call
@@ -25,7 +25,7 @@ internal sealed class JobAttempt : IDisposable
         CancellationTokenSource ended = new();
         _stopping = stopping.UnsafeRegister(
             static source => _ = Platform.CancelAsync((CancellationTokenSource)source!), ended);
-        _lease = new Lease(store, $"the job {Id}", job.Duration, job.SentAt, Renew, ended);
+        _lease = new RowLease(store, $"the job {Id}", job.Duration, job.SentAt, Renew, ended);
     }
 
     public string Id { get; }

@@ -6,8 +6,6 @@ namespace Raft.Storage.Store;
 /// <summary>Counts and traces what one worker does with the jobs of its queue.</summary>
 internal sealed class JobMeter(NodeMeter meter, string queue)
 {
-    private const string QueueTag = "raft.queue";
-
     public Action OnCompleted { get; } =
         meter.AddCounter("raft.jobs.completed", "Jobs that were completed.", Tag(queue));
 
@@ -30,7 +28,8 @@ internal sealed class JobMeter(NodeMeter meter, string queue)
     /// <summary>Begins the span of an attempt, in the trace that has enqueued the job.</summary>
     public Activity? Begin(JobAttempt attempt, string trace) =>
         meter.StartActivity("raft.job", ActivityKind.Consumer, parentId: trace.Length == 0 ? null : trace)
-            ?.SetTag(QueueTag, queue).SetTag("raft.job.id", attempt.Id).SetTag("raft.job.attempt", attempt.Number);
+            ?.SetTag(Tag(queue).Key, queue).SetTag("raft.job.id", attempt.Id)
+            .SetTag("raft.job.attempt", attempt.Number);
 
-    private static KeyValuePair<string, object?> Tag(string queue) => new(QueueTag, queue);
+    private static KeyValuePair<string, object?> Tag(string queue) => new("raft.queue", queue);
 }

@@ -1,6 +1,6 @@
 namespace Raft.Storage.Store;
 
-/// <summary>Finds the jobs whose worker has stopped renewing its <see cref="Lease"/>. Not thread-safe.</summary>
+/// <summary>Finds the jobs whose worker has stopped renewing its <see cref="RowLease"/>. Not thread-safe.</summary>
 /// <param name="table">The queue's leased jobs.</param>
 /// <param name="interval">The time between two looks while there are any.</param>
 /// <param name="loop">The worker's loop. A new lease wakes it, because that removes a waiting job.</param>

@@ -4,9 +4,10 @@ namespace Raft.Storage.Store;
 
 /// <summary>One caller's claim to a lock: it waits for the lock, takes it, renews it and releases it.</summary>
 /// <remarks>
-/// The lock's row has the key "NAME\0", and holds its owner (8 bytes) and the milliseconds of its <see cref="Lease"/>
-/// (4). That row alone excludes others, and its version is the fence. Each waiter adds a <i>ticket</i> after that key,
-/// once, and takes the free lock when its ticket is the first. Without tickets, the leader's callers would always win.
+/// The lock's row has the key "NAME\0", and holds its owner (8 bytes) and the milliseconds of its <see
+/// cref="RowLease"/> (4). That row alone excludes others, and its version is the fence. Each waiter adds a
+/// <i>ticket</i> after that key, once, and takes the free lock when its ticket is the first. Without tickets, the
+/// leader's callers would always win.
 /// </remarks>
 internal sealed class LockClaim
 {
@@ -48,7 +49,7 @@ internal sealed class LockClaim
             await _loop.RunAsync(() => StepAsync(cancellation), cancellation).ConfigureAwait(false);
             long fence = _fence ?? throw new OperationCanceledException(cancellation);
             measured?.Succeeded();
-            Lease lease = new(_store, $"the lock '{_name}'", _duration, _takenAt!.Value, Renew, lost: new());
+            RowLease lease = new(_store, $"the lock '{_name}'", _duration, _takenAt!.Value, Renew, lost: new());
             return new RaftLock(this, lease, fence);
         }
         catch

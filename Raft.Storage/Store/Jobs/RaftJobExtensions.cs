@@ -126,7 +126,7 @@ public static class RaftJobExtensions
     /// <inheritdoc cref="LockAsync(RaftStore, string, CancellationToken)" path="/returns|/exception"/>
     public static Task<RaftLock> LockAsync(
         this RaftStore store, string name, TimeSpan leaseTime, CancellationToken cancellationToken = default) =>
-        new LockClaim(Callable(store), JobKeys.CheckName(name), Lease.CheckDuration(leaseTime, nameof(leaseTime)))
+        new LockClaim(Callable(store), JobKeys.CheckName(name), RowLease.CheckDuration(leaseTime, nameof(leaseTime)))
             .AcquireAsync(cancellationToken);
 
     /// <summary>Runs a worker as long as the host runs. See <see cref="RunWorkerAsync"/>.</summary>

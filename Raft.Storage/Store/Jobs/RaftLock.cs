@@ -6,10 +6,10 @@ namespace Raft.Storage;
 public sealed class RaftLock : IAsyncDisposable
 {
     private readonly LockClaim _claim;
-    private readonly Lease _lease;
+    private readonly RowLease _lease;
     private bool _isDisposed;
 
-    internal RaftLock(LockClaim claim, Lease lease, long fence)
+    internal RaftLock(LockClaim claim, RowLease lease, long fence)
     {
         _claim = claim;
         _lease = lease;

@@ -54,7 +54,7 @@ public sealed class RaftQueue<T>
     public TimeSpan LeaseTime
     {
         get;
-        init => field = Lease.CheckDuration(value, nameof(LeaseTime));
+        init => field = RowLease.CheckDuration(value, nameof(LeaseTime));
     } = TimeSpan.FromSeconds(30);
 
     internal QueueTables Tables { get; }

@@ -29,18 +29,11 @@ internal sealed class WatchLoop(StoreEngine engine, string table, string prefix)
     /// <summary>The node's monotonic time.</summary>
     public TimeSpan Now => Node.TimeProvider.Elapsed();
 
-    /// <inheritdoc cref="ClusterTimeAt"/>
-    public long ClusterTime => ClusterTimeAt(Node, engine.Snapshot);
+    /// <inheritdoc cref="StoreEngine.ClusterTimeAt"/>
+    public long ClusterTime => StoreEngine.ClusterTimeAt(Node, engine.Snapshot);
 
     /// <summary>The number of jobs that one transaction moves at most.</summary>
     public int BatchSize => (int)Math.Clamp(Node.Options.Raft.MaxEntryBytes / EntryBytesPerRow, 1, 256);
-
-    /// <summary>The leader's clock, which is right even if this node's own is not.</summary>
-    public static long ClusterTimeAt(RaftNode<long> node, StoreState state)
-    {
-        long? ofLeader = node.IsLeader ? null : node.Member.Replica.LeaderTime;
-        return Math.Max(ofLeader ?? node.Member.Replica.ClusterClock.Estimate, state.Time);
-    }
 
     /// <summary>Whether a call has failed because of its node or the cluster, and not because of the caller.</summary>
     public static bool IsOutage(Exception exception) =>
@@ -95,7 +88,8 @@ internal sealed class WatchLoop(StoreEngine engine, string table, string prefix)
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
-            // The step has seen the token first.
+            // The step has seen the token first, perhaps on the thread that has cancelled it.
+            await Platform.Yield();
         }
         finally
         {

@@ -8,7 +8,7 @@ namespace Raft.Storage.Store;
 /// its monotonic clock. It can have seen that row only after the holder sent it, and the holder gives up at most seven
 /// eighths of the duration after sending.
 /// </remarks>
-internal sealed class Lease
+internal sealed class RowLease
 {
     private static readonly TimeSpan MinDuration = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan MaxDuration = TimeSpan.FromHours(1);
@@ -30,7 +30,7 @@ internal sealed class Lease
     /// <param name="sentAt">The node's monotonic time from before the row was written.</param>
     /// <param name="renew">Writes the row again; false if it is no longer this holder's.</param>
     /// <param name="lost">Cancelled at the loss. Not disposed of, since the program may keep its token.</param>
-    public Lease(
+    public RowLease(
         RaftStore store, string subject, TimeSpan duration, TimeSpan sentAt, Func<RaftTransaction, bool> renew,
         CancellationTokenSource lost)
     {
@@ -42,7 +42,7 @@ internal sealed class Lease
         _renew = renew;
         _lost = lost;
         _timer = _node.TimeProvider.CreateTimer(
-            static self => ((Lease)self!).OnTick(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            static self => ((RowLease)self!).OnTick(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         OnTick();
     }
 
