@@ -21,12 +21,16 @@ internal sealed class JobWorld : IDisposable
 
     private static readonly RaftQueue<int> Work = new("work")
     {
-        MaxAttempts = 4, RetryDelay = TimeSpan.FromMilliseconds(50), LeaseTime = LeaseTime,
+        MaxAttempts = 4,
+        RetryDelay = TimeSpan.FromMilliseconds(50),
+        LeaseTime = LeaseTime,
     };
 
     private static readonly RaftQueue<DateTimeOffset> Ticks = new("ticks")
     {
-        MaxAttempts = 100, RetryDelay = TimeSpan.FromMilliseconds(10), LeaseTime = LeaseTime,
+        MaxAttempts = 100,
+        RetryDelay = TimeSpan.FromMilliseconds(10),
+        LeaseTime = LeaseTime,
     };
 
     // Each start of a node may deploy another expression. All mean the same, so no second may be missed or repeated.

@@ -11,7 +11,9 @@ internal sealed class QueueTests
 
     private static readonly RaftQueue<string> Mails = new("mails")
     {
-        MaxAttempts = 3, RetryDelay = TimeSpan.FromSeconds(1), LeaseTime = TimeSpan.FromSeconds(4),
+        MaxAttempts = 3,
+        RetryDelay = TimeSpan.FromSeconds(1),
+        LeaseTime = TimeSpan.FromSeconds(4),
     };
 
     [Test]
