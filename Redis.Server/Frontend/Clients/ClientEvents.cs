@@ -102,11 +102,14 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
 
     /// <summary>
     /// A restart of Redis ends every login with a replaced password. Here such clients could log in again until the
-    /// group had decided. A node whose files still had the password has yet to restart, and an unconfirmed login is
-    /// left to its barrier.
+    /// group had decided. A node whose files lack the edit, or still had the password, has yet to restart. An
+    /// unconfirmed login is left to its barrier.
     /// </summary>
     private void OnLoginEdited(string name)
     {
+        if (users.IsGoverned && users.Find(name) is { Rights: { } rights } && !FilesHaveEdit(name, rights))
+            return;
+
         foreach (ClientConnection client in clients.All.Where(client => client.Info.PeerUser is null))
         {
             ClientLogin login = client.Info.Logins.Current;
@@ -115,6 +118,10 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
                 client.End(ConnectionState.Killed);
         }
     }
+
+    private bool FilesHaveEdit(string name, AclRights edited) => edited.IsEnabled
+        ? edited.Passwords is [] || users.ConfiguredPasswordsOf(name).Any(edited.Accepts)
+        : users.FindLocal(name) is not { IsEnabled: true };
 
     private void DisconnectClientsOf(AclUser user)
     {
