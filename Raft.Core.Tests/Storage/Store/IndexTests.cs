@@ -51,6 +51,18 @@ internal sealed class IndexTests
     }
 
     [Test]
+    public void AStoredRow_CannotTakeTheKeyOfAnother_UntilThatIsRemoved()
+    {
+        Follower.Write(tx => tx.Set(Users, "ann", new User("ann@x")));
+        Follower.Write(tx => tx.Set(Users, "bob", new User("bob@x")));
+        Assert.Throws<RaftDuplicateException>(() => Follower.Write(tx => tx.Set(Users, "bob", new User("ann@x"))));
+
+        Follower.Write(tx => tx.Remove(Users, "ann"));
+        Assert.That(Follower.Query(tx => Keys(tx.Scan(ByAge))), Is.EqualTo("bob"));
+        Follower.Write(tx => tx.Set(Users, "bob", new User("ann@x")));
+    }
+
+    [Test]
     public void OfManyCallersWithOneKey_OneSucceeds()
     {
         Task<bool>[] calls = [.. Enumerable.Range(0, 30).Select(caller =>
